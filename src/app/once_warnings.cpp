@@ -75,6 +75,7 @@ bool lacks_its_value(const std::string& key) {
 // The most days of the period that the end of `key` names, if that is a week or longer; otherwise 0.
 int days_named_by(const std::string& key) {
   constexpr std::pair<const char*, int> k_periods[] = {{"*[!0-9]20[2-9][0-9][-/_.][01][0-9]", 31},
+                                                       {"*[!0-9]20[2-9][0-9]-[01][0-9][-/_.][a-z]*[a-z]", 31},
                                                        {"*[!0-9]20[2-9][0-9]0[1-9]", 31},
                                                        {"*[!0-9]20[2-9][0-9]1[0-2]", 31},
                                                        {"*[!0-9][!0-9][01][0-9][-/_.]20[2-9][0-9]", 31},
@@ -105,15 +106,25 @@ bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
   return ttl.value < std::chrono::days(days) && !is_on_purpose;
 }
 
+bool ends_in_day_or_week(const std::string& key) {
+  return std::ranges::any_of(std::array{"*20[2-9][0-9]?[01][0-9]?[0-3][0-9]",
+                                        "*20[2-9][0-9][01][0-9][0-3][0-9]", "*20[2-9][0-9]*W[0-5][0-9]"},
+                             [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
+}
+
 // A number without a unit is seconds. Beside the key of a day or a week, a small number is meant as days or
 // hours.
 bool lacks_unit_of_mark(const std::string& key, const RunRequest& request, const Setting<Duration>& ttl) {
   const auto typed = request.flags.find("once-ttl");
   const bool is_number = typed == request.flags.end() || to_number<int>(typed->second.value).has_value();
-  return is_number && ttl.value <= std::chrono::seconds(k_most_days) &&
-         std::ranges::any_of(std::array{"*20[2-9][0-9]?[01][0-9]?[0-3][0-9]",
-                                        "*20[2-9][0-9][01][0-9][0-3][0-9]", "*20[2-9][0-9]*W[0-5][0-9]"},
-                             [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
+  return is_number && ttl.value <= std::chrono::seconds(k_most_days) && ends_in_day_or_week(key);
+}
+
+// Beside such a key, a few "m" are meant as months.
+bool has_minutes_for_months(const std::string& key, const RunRequest& request) {
+  const auto typed = request.flags.find("once-ttl");
+  return typed != request.flags.end() && fnmatch("[1-6]m", typed->second.value.c_str(), 0) == 0 &&
+         ends_in_day_or_week(key);
 }
 
 }  // namespace
@@ -138,6 +149,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   else if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
     warn("the mark of --once may end before the period of '" + key + "' does",
          "give --once-ttl " + std::to_string(days) + "d");
+  else if (has_minutes_for_months(key, request))
+    warn("m stands for minutes, so the mark of '" + key + "' ends after " + format_duration(ttl.value),
+         "for a month, give --once-ttl 31d");
   if (is_period(key) && ttl.origin != Origin::flag)
     warn("--once takes '" + key + "' as a key that never changes, and not as a period",
          "use a date, as in $(date +%F), or --min-hold");

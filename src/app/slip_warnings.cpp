@@ -157,6 +157,13 @@ std::vector<std::string> names_in_list(const std::string& name) {
   return names;
 }
 
+// One of those locks that is held now, or "".
+std::string held_name_in_list(const std::string& name, const Context& context, Instant deadline) {
+  for (std::string& item : is_list_or_range(name) ? names_in_list(name) : std::vector<std::string>())
+    if (BootClock::now() < deadline && is_known_to_be_held(item, context)) return std::move(item);
+  return {};
+}
+
 // Whether another host has taken the lock of a file in /var/lock or /var/run under its usual real path in
 // /run.
 bool is_used_below_run(const std::string& path, const Context& context) {
@@ -258,6 +265,15 @@ void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Co
 void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, const Context& context) {
   if (request.items.empty() && !flock_path(request.name))
     warn_of_missing_part(request.key.value_or(request.name), request.name, context);
+  // For maintenance, warn_of_several_names() needs no such proof.
+  if (const std::string item =
+          request.key || is_maintenance
+              ? ""
+              : held_name_in_list(request.name, context, BootClock::now() + k_time_for_warning);
+      !item.empty())
+    context.say.tell(about(request.name,
+                           "warning: this is one name, and does not cover '" + item + "', which is in use",
+                           {}, "use --one-of for any one of several locks, or run --also for all"));
   if (!request.key) return warn_of_similar_lock(request.name, is_maintenance, context);
   const Capabilities& store = context.store->capabilities();
   if (store.host_only && request.key->starts_with('/'))
@@ -285,8 +301,7 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
                            "wait for each lock on its own"));
   };
   const Instant deadline = BootClock::now() + k_time_for_warning;
-  for (const std::string& item : is_list_or_range(name) ? names_in_list(name) : std::vector<std::string>())
-    if (BootClock::now() < deadline && is_known_to_be_held(item, context)) return warn(item);
+  if (const std::string item = held_name_in_list(name, context, deadline); !item.empty()) return warn(item);
   const auto items = context.store->list(name + ":*", deadline, {});
   if (items && !items->empty() && !item_used_instead_of(name, context).empty())
     warn(items->front().lock.name);

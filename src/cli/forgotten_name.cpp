@@ -32,7 +32,11 @@ bool changes_user(std::string_view name) {
 }
 
 bool is_interpreter(std::string_view name) {
-  return has_item("python, python3, perl, ruby, node, php, java", without_bin_directory(name));
+  std::string_view program = without_bin_directory(name);
+  // A version has a dot, as in python3.11, whereas node1 is a likely name.
+  if (program.find('.') != program.npos)
+    program = program.substr(0, program.find_last_not_of("0123456789.") + 1);
+  return has_item("python, python3, perl, ruby, node, php, java", program);
 }
 
 // Whether `name` contains a '/' and names an executable file, such as "./job.sh". A lock file is not

@@ -192,6 +192,9 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
+  if (settings.prefix.origin != Origin::hold && settings.prefix.value.starts_with(':'))
+    settings.warnings.push_back("warning: " + settings.prefix.source() + ": the prefix '" +
+                                settings.prefix.value + "' seems to lack a part; is a variable empty?");
   warn_of_months(values, settings);
   warn_of_default_database(settings);
   if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))

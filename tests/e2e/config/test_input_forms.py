@@ -177,6 +177,8 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),
     (["--audit-file", "audit\r"], "carriage return"), (["--once", "null"], "lack a value"), (["--once", "report-"], "lack a value"),
     (["--max-hold", "0600"], "taken as seconds"), (["--wait", "20270101"], "taken as seconds"),
+    (["--ttl", "30000"], "write 30000ms"), (["--prefix", ":"], "lack a part"), (["--once", "2026-12-invoices"], "--once-ttl 31d"),
+    (["--once", "2026-12-31", "--once-ttl", "1m"], "stands for minutes"),
     (["--one-of", "4"], "not as a count"), (["--one-of", "-n"], "looks like an option"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
@@ -204,7 +206,8 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("bash -c true", "'bash' was taken"), ("./import.sh -c true", "'./import.sh' was taken"), ("bash -c true --", ""),
     ("./import.sh -c ./import.sh", ""), ("n -c ./import.sh -s", "-s was taken"), ("n -s -c ./import.sh", ""), ("n -c true -s", ""),
     ("n --quiet true ./job", "takes no value"), ("n -q true ./job", ""), ("--once 20261227_202511 n true", ""),
-    ("n -c false -c true", "only its last value"),
+    ("n -c false -c true", "only its last value"), ("--ttl 90000 n true", ""), ("--once 2026-12-27-report n true", ""),
+    ("python3.11 ./import.sh", "'python3.11' was taken"), ("node1 ./import.sh", ""),
     ("--once 27.12.2026 n true", ""), ("--once 2026-12-27 n true", ""), ("--once 2026-12 --once-ttl 2d n true", ""),
     ("--once 2026-12 --once-ttl 31d n true", "")])
 def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
@@ -215,7 +218,8 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
 
 @pytest.mark.parametrize("words, warning", [
     ("list --older-than 6 hours", "'6 hours'"), ("wait -w 5 min", "'5 min'"), ("acquire --for 1 hour", "'1 hour'"),
-    ("acquire --for 1 import,export", "as one name"),
+    ("acquire --for 1 import,export", "as one name"), ("run gpu:0-3 true", "does not cover 'gpu:0'"), ("run gpu:1-3 true", ""),
+    ("run db,gpu:0 true", "does not cover 'gpu:0'"),
     ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
     ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", ""),
     ("acquire --for 1h gpu:*", "as one name"), ("acquire --for 1h gpu:0-3", "as one name"), ("acquire --for 1h bill:2026-12", ""),

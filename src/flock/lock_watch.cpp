@@ -159,7 +159,9 @@ bool LockWatch::has_unkept_lock() const {
   if (!now || !now->is_on_file_of(lock_) || is_same_lock(lock_, now)) return false;
   // flock(1) may be just about to end.
   const bool has_locker = now->locker != 0 && !those_that_live_on({{.pid = now->locker, .name = {}}}).empty();
-  return !has_locker && lock_of_descriptor(user_.pid, user_.fd) && !Keepers().ask_about(*now);
+  // Meanwhile a script's loop may have closed the descriptor, and locked it again with another keeper.
+  const auto is_unchanged = [&] { return is_same_lock(*now, lock_of_descriptor(user_.pid, user_.fd)); };
+  return !has_locker && is_unchanged() && !Keepers().ask_about(*now) && is_unchanged();
 }
 
 bool LockWatch::tags_show_end() const {

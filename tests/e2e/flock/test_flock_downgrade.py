@@ -153,6 +153,13 @@ def test_a_lock_that_plain_flock_has_taken_anew_is_reported(on_redis):
     assert shells.finish(script) == 0
 
 
+def test_a_loop_that_opens_and_locks_its_descriptor_again_is_not_reported(on_redis):
+    block = "{{ klock flock {} 9; sleep 0.02; }} 9>f"
+    done = shells.run(on_redis, f"for round in $(seq 40); do {block.format('-s')}; {block.format('-x')}; done", timeout=60)
+    wait_until(lambda: not shells.keepers(on_redis), what="no keeper is left")
+    assert (done.status, done.err) == (0, "")
+
+
 def test_another_kept_lock_on_the_same_descriptor_number_is_not_reported(on_redis):
     script = script_up(on_redis, "exec 8>f 9>f; klock flock -s 9; klock flock -s --fd 8 true; exec 9>&8; echo up; read -r line; true")
     wait_until(lambda: len(shells.keepers(on_redis)) == 1, what="the first keeper has ended")

@@ -119,6 +119,13 @@ std::optional<pid_t> Keepers::ask_about(const FileLock& lock, const std::string&
   return found;
 }
 
+bool Keepers::fails_to_confirm(const std::string& id) const {
+  const Instant deadline = BootClock::now() + k_answer_time;
+  return std::ranges::any_of(addresses_, [&](const std::string& address) {
+    return address.ends_with('/' + id) && !ask_keeper(address, deadline);
+  });
+}
+
 std::vector<pid_t> Keepers::of_removed_files(const FileLock& lock) const {
   const Instant deadline = BootClock::now() + k_answer_time;
   std::vector<pid_t> keepers;

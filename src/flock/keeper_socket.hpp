@@ -63,6 +63,9 @@ class Keepers {
   // of our user or of root, or the process that took the lock, is believed.
   std::optional<pid_t> ask_about(const FileLock& lock, const std::string& place = {}) const;
 
+  // Whether the hold `id` has a keeper that does not answer that its file is still locked.
+  bool fails_to_confirm(const std::string& id) const;
+
   // Returns the pids of the keepers that still hold this name for another file than that of `lock`, which
   // means a file that has been removed. If `lock` is exclusive, only keepers of exclusive locks are asked.
   std::vector<pid_t> of_removed_files(const FileLock& lock) const;

@@ -82,11 +82,11 @@ bool was_released(const Context& context, const LockName& lock, const Holder& ho
   return held && !*held;
 }
 
-// The keeper of a reader may not have noticed yet that the script has unlocked the file.
-bool was_unlocked(const LockName& lock, const Holder& holder, pid_t keeper) {
-  if (keeper == 0) return false;
-  Keepers(lock.name).settle(false);
-  return !has_hold_label(keeper, holder.id);
+// The keeper of a reader may not have noticed yet that the script has unlocked the file. A keeper that is too
+// slow to answer leaves a doubt, and in doubt we wait.
+bool may_be_unlocked(const LockName& lock, const Holder& holder, pid_t keeper) {
+  return keeper != 0 &&
+         (Keepers(lock.name).fails_to_confirm(holder.id) || !has_hold_label(keeper, holder.id));
 }
 
 // Whether `claim` can never be granted as long as our callers keep their holds. `own` is the number of
@@ -156,7 +156,7 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
     const auto ancestor = holding_ancestor(holder, ancestors());
     if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
         was_released(context, state.lock, holder, interrupt_) ||
-        was_unlocked(state.lock, holder, ancestor->keeper)) {
+        may_be_unlocked(state.lock, holder, ancestor->keeper)) {
       last_unrelated_id_ = holder.id;
       continue;
     }

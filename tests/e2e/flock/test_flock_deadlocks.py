@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
 """Lines of `klock flock` that would wait for ever if the store and the file knew nothing of each other."""
 import json
+import os
 import signal
 
 import pytest
 from support import shells
 from support.flock import await_free, in_queue, in_store, name_of, script_up
 from support.mounts import need_mount_namespace
-from support.proc import holds_for, wait_until
+from support.proc import children, holds_for, wait_until
 
 PAUSE = "echo up; until [ -e go ]; do sleep 0.02; done"
 WORK = "echo again; cat"
@@ -148,3 +149,17 @@ def test_a_command_does_not_leave_its_hold_to_a_line_that_waits_for_it(on_redis)
     on_redis.let("go")
     assert (script.wait(), script.out, script.err) == (0, "up\nin\n", "")
     await_free(on_redis)
+
+
+def test_a_line_waits_for_the_keeper_of_its_shells_last_lock_if_that_does_not_answer(on_redis):
+    script = script_up(on_redis, "exec 9>f; klock flock -s --ttl 1h 9; echo up; read -r x; exec 9>f; klock flock 9; echo $?")
+    keeper = shells.keeper(on_redis)
+    frozen = [*(guard.pid for guard in children(keeper)), keeper]
+    for pid in frozen:
+        os.kill(pid, signal.SIGSTOP)
+    script.popen.stdin.close()
+    wait_until(lambda: in_queue(on_redis) or script.err, 10, "the line has asked the store")
+    waits = holds_for(lambda: script.status is None, 3)  # longer than a keeper has for its answer
+    for pid in frozen:
+        os.kill(pid, signal.SIGCONT)
+    assert (waits, script.wait(), script.out, script.err) == (True, 0, "up\n0\n", "")

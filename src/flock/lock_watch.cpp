@@ -3,17 +3,23 @@
 
 #include "flock/keeper_socket.hpp"
 #include "proc/procfs.hpp"
+#include "util/files/abstract_socket.hpp"
 
 #include <linux/magic.h>
 #include <sys/inotify.h>
+#include <sys/socket.h>
 #include <sys/vfs.h>
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstring>
 
 namespace klock {
 namespace {
+
+// The holder of the turn may be frozen, or no klock at all.
+constexpr Duration k_longest_wait_for_list = std::chrono::seconds(10);
 
 bool is_same_lock(const FileLock& ours, const std::optional<FileLock>& seen) {
   if (!seen || !seen->is_on_file_of(ours) || seen->shared != ours.shared || seen->waits) return false;
@@ -103,9 +109,29 @@ LockWatch::Seen LockWatch::check_if_due() {
   else if (BootClock::now() < next_check_)
     return Seen::held;
   if (!has_close) other_closes_ = 0;
-  const Seen seen = check();
+  const Seen seen = check_in_turn().value_or(Seen::held);
   next_check_ = BootClock::now() + pauses_.next();
   return seen;
+}
+
+// The probe stays open between checks, because each close would wake all keepers of the file.
+void LockWatch::open_probe() {
+  if (!probe_ || !probe_->is_possible()) probe_.emplace(file_.current_path());
+}
+
+// Beside other readers, only /proc/locks shows the end of our lock, and each reading holds up every file lock
+// of the host. If the readers end together, the file is free before most of their keepers have had a turn.
+std::optional<LockWatch::Seen> LockWatch::check_in_turn() {
+  if (!lock_.shared || !trusts_list_ || has_known_user()) return check();
+  const Fd turn = bind_abstract("klock-lock-list/" + std::to_string(geteuid()), SOCK_STREAM);
+  const bool is_taken = !turn && errno == EADDRINUSE;
+  const Instant now = BootClock::now();
+  turn_missed_since_ = is_taken ? std::min(turn_missed_since_, now) : k_never;
+  if (!is_taken || now >= turn_missed_since_ + k_longest_wait_for_list) return check();
+  open_probe();
+  if (probe_->is_locked(true) != false) return std::nullopt;
+  probe_.reset();
+  return Seen::ended;
 }
 
 LockWatch::Seen LockWatch::check() {
@@ -114,8 +140,7 @@ LockWatch::Seen LockWatch::check() {
     if (trusts_list_) probe_.reset();
     return Seen::held;
   }
-  // The probe stays open between checks, because each close would wake all keepers of the file.
-  if (!probe_ || !probe_->is_possible()) probe_.emplace(file_.current_path());
+  open_probe();
   const Seen seen = check_without_user();
   if (seen == Seen::ended) probe_.reset();
   return seen;
@@ -199,6 +224,9 @@ LockWatch::Seen LockWatch::check_in_proc() {
   // A lock that is missing from /proc/locks has ended, except in a container: there the list leaves out a
   // lock once the process that took it has ended.
   if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
+    return Seen::ended;
+  // The other locks may have ended during the slow reading, which saves the far slower search.
+  if (holders.empty() && trusts_list_ && LockProbe(file_.current_path()).is_locked(lock_.shared) == false)
     return Seen::ended;
   // A forking daemon may escape one search, so the second one reads the low descriptors again.
   for (const Descriptors which : {Descriptors::low, Descriptors::all})

@@ -41,11 +41,15 @@ class LockWatch {
   int fd() const { return ignores_closes_ ? hidden_user_fd() : closes_.get(); }
   Instant next_check() const { return next_check_; }
 
-  // Calls check() if a descriptor of the file was closed or next_check() has come; otherwise returns `held`.
+  // Calls check_in_turn() if a descriptor of the file was closed or next_check() has come. Without an answer,
+  // returns `held`.
   Seen check_if_due();
   // Checks now whether the lock is still held. If the process that was known to have the lock no longer has
   // it, this may search /proc, which takes some 20 ms or more.
   Seen check();
+  // Like check(), but returns nullopt if a reader would have to read /proc/locks while another keeper does.
+  // After ten seconds of that, it checks all the same.
+  std::optional<Seen> check_in_turn();
 
   // Returns the process user() if it still lives but /proc now hides its descriptors, as after it has
   // executed a set-user-ID program.
@@ -78,6 +82,7 @@ class LockWatch {
  private:
   bool was_closed();
   bool is_among_busy_readers();
+  void open_probe();
   Seen check_without_user();
   Seen check_in_proc();
   bool has_hidden_heir() const;
@@ -100,6 +105,7 @@ class LockWatch {
   Fd closes_;                                // inotify: reports when a descriptor of the file is closed
   Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_check_{};
+  Instant turn_missed_since_ = k_never;
   int other_closes_ = 0;         // since the last check that has found none
   bool ignores_closes_ = false;  // until the next check, or the end of `first_user_`
 };

@@ -144,9 +144,19 @@ StopPlan LockedFile::stop_plan_for_users() const {
   return plan;
 }
 
+void LockedFile::await_check(Instant limit) {
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(200)); !has_ended_;) {
+    const std::optional<LockWatch::Seen> seen = watch_.check_in_turn();
+    has_ended_ = seen == LockWatch::Seen::ended;
+    if (seen || BootClock::now() >= limit) return;
+    sleep_until(std::min(limit, BootClock::now() + pauses.next()), {});
+  }
+}
+
 StopPlan LockedFile::stop_plan() {
   is_stopping_ = true;
   StopPlan plan = stop_plan_for_users();
+  if (watch_.lock().shared) plan.before_last_search = [this](Instant limit) { await_check(limit); };
   plan.find = [this, users = std::move(plan.find)](bool thorough) {
     if (thorough && !has_ended_) has_ended_ = watch_.check() == LockWatch::Seen::ended;
     thorough &= !has_ended_;

@@ -60,6 +60,7 @@ class LockedFile final : public KeptWork {
   bool is_abandoned() const;
   int script_status() const;
   StopPlan stop_plan_for_users() const;
+  void await_check(Instant limit);
   bool has_user() const;
   std::vector<pid_t> visible_users() const;
 

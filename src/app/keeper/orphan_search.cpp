@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <unordered_set>
 #include <utility>
 
 namespace klock {
@@ -68,7 +69,7 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, con
                          words != reaper.words() && !has_only_other_tags(orphan.pid);
     return is_fork || (is_ours && is_ours(orphan));
   };
-  std::set<pid_t> seen;
+  std::unordered_set<pid_t> seen;
   // Returns false if a process has died meanwhile, which may have left new orphans.
   const auto read_list = [&] {
     bool is_settled = true;
@@ -76,8 +77,9 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, con
     for (std::vector<pid_t> pids = ProcessTree().children_of(reaper.pid); !pids.empty();) {
       const pid_t pid = pids.back();
       pids.pop_back();
+      if (!seen.insert(pid).second) continue;
       const pid_t session = getsid(pid);
-      if ((session >= 0 && !sessions_.contains(session)) || !seen.insert(pid).second) continue;
+      if (session >= 0 && !sessions_.contains(session)) continue;
       auto orphan = session >= 0 ? facts_of(pid) : std::nullopt;
       if (orphan && orphan->started + k_start_tolerance < since) continue;
       const bool wanted = orphan && is_wanted(*orphan);
@@ -133,7 +135,7 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
   const bool may_guess = leads_group || shell_.parent != getppid();
   if (shell_.pid == 0 || !is_our_proc()) return {};
   std::vector<ProcessFacts> found;
-  std::set<pid_t> seen;
+  std::unordered_set<pid_t> seen;
   // An orphan that ends during the first reading leaves its children to the second.
   for (int reading = 0; reading < 2; ++reading)
     for (const pid_t pid : ProcessTree().children_of(getppid())) {

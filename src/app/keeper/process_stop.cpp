@@ -198,7 +198,9 @@ Instant ProcessStop::tend(Instant limit) {
   if (!members_.empty()) search_if_due(limit);
   if (members_.empty() && !has_seen_shell_) {
     // The wait may pass `limit`. If all keepers searched then, the known steps of other jobs would die late.
-    const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
+    const Instant latest = BootClock::now() + k_longest_wait_for_turn;
+    plan_.before_last_search(latest);
+    const SearchTurn turn(latest);
     search(true);
   }
   // A member that is found late gets the first signal too, unless it may be a command of its parent's trap.

@@ -24,6 +24,8 @@ struct StopPlan {
   // Optional. Called for a process that began and lost its parent during the stop. Returns true if that
   // process belongs to the work, and has to be stopped too.
   OrphanSearch::Test owns_orphan = {};
+  // Called before a thorough search once all known processes are dead. It may wait until `limit`.
+  std::function<void(Instant limit)> before_last_search = [](Instant) {};
   bool spares_daemons = false;  // descendants in another process session are left alone
   int signal = SIGTERM;
   Duration grace{};  // the time between `signal` and SIGKILL

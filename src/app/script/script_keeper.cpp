@@ -62,7 +62,7 @@ class Script final : public KeptWork {
     const bool has_shell = !shell_.has_ended();
     note_end_of_step();
     if (!has_shell) {
-      if (!steps_.is_shell_gone()) steps_.on_shell_end();
+      if (!steps_.is_shell_gone()) steps_.on_shell_end(is_stopping);
       next_check_ = BootClock::now() + k_poll_of_steps;
       if (steps_.keep_the_lock() && !is_stopping) return nullptr;
       return !is_stopping && was_cut_short() ? "the shell has ended during a step" : "the shell has ended";

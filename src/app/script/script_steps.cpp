@@ -209,7 +209,7 @@ OrphanSearch::Test ScriptSteps::owns_orphan() const {
 // script are unfinished work, unlike the jobs of a person who closes a terminal. The shell's status may be
 // unknown or set by a trap, so a shell also counts as killed if all jobs that it waited for are still
 // running.
-void ScriptSteps::on_shell_end() {
+void ScriptSteps::on_shell_end(bool is_stopping) {
   is_shell_gone_ = true;
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
@@ -228,7 +228,9 @@ void ScriptSteps::on_shell_end() {
       return fatal_signal(status_.value_or(0)) != SIGHUP || step.parent == shell_.pid() ||
              !may_outlive_hold(step);
     });
-    std::ranges::move(orphans_.find(checked_at_, owns_orphan()), std::back_inserter(awaited_));
+    // A stop that is under way makes its own search for orphans, when its turn has come.
+    if (!is_stopping)
+      std::ranges::move(orphans_.find(checked_at_, owns_orphan()), std::back_inserter(awaited_));
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
     if (status_ == 0 && !last_shell_.catches(SIGTERM)) unseen_.reset();

@@ -23,7 +23,7 @@ class ScriptSteps {
 
   // Call record() regularly while the shell lives, and on_shell_end() once when it has ended.
   void record();
-  void on_shell_end();
+  void on_shell_end(bool is_stopping = false);
   pid_t youngest() const;  // of the living children at the last record(); 0 if there is none
   // Call it when that child has ended, before any other function.
   void on_step_end(const ProcessHandle& step);

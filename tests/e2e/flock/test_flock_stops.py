@@ -9,6 +9,7 @@ import sys
 import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_store, name_of, script_up
+from support.mounts import need_mount_namespace
 from support.proc import SLOW, alive, holds_for, wait_until
 
 # The script, and its status once it has been stopped.
@@ -231,6 +232,20 @@ def test_an_orphan_with_the_file_gets_its_signal_while_the_script_tidies_up(on_r
 def test_the_end_of_a_reader_is_noticed_after_many_closes_by_others(on_redis, end):
     script_up(on_redis, f"exec 9>f; klock flock -s 9; for i in $(seq 20); do flock -s f true; done; echo up; {end}")
     wait_until(lambda: not in_store(on_redis), what="released")
+
+
+def test_a_reader_leaves_the_list_of_locks_to_another_keeper_until_the_file_is_free(on_local):
+    need_mount_namespace()
+    with open(f"{on_local.directory}/job", "w") as file:
+        file.write("exec 8>f 9>f; flock -s 8; klock flock -s 9; exec 9>&-; echo up; read -r x; exec 8>&-; until [ -e go ]; do sleep 0.05; done")
+    other_keeper = ("import os, socket, subprocess; turn = socket.socket(socket.AF_UNIX); "
+                    "turn.bind(chr(0) + 'klock-lock-list/' + str(os.geteuid())); subprocess.run(['sh', 'job'])")
+    script = script_up(on_local, f'unshare --net {sys.executable} -c "{other_keeper}"')
+    assert holds_for(lambda: shells.keepers(on_local), 1)
+    script.popen.stdin.close()
+    wait_until(lambda: not shells.keepers(on_local), what="the hold has ended")
+    on_local.let("go")
+    assert (script.wait(), script.err) == (0, "")
 
 
 @pytest.mark.heavy  # on a busy host the search for the orphan may be put off

@@ -147,6 +147,11 @@ bool is_list_or_range(const std::string& name) {
   return name.find(',') != name.npos || fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) == 0;
 }
 
+// Unlike `cn=ann,dc=org` or the name of a file, `db,files` is surely a list.
+bool is_list_of_words(const std::string& name) {
+  return fnmatch("?*,?*", name.c_str(), 0) == 0 && fnmatch("*[!A-Za-z0-9_,-]*", name.c_str(), 0) != 0;
+}
+
 // The locks that a name such as `a,b`, `gpu:0,1` or `gpu:0-3` may stand for.
 std::vector<std::string> names_in_list(const std::string& name) {
   std::vector<std::string> names = split_at(name, ',');
@@ -344,6 +349,8 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     check("the name", request.name);
   if (request.name.ends_with(":*"))
     warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
+  if (!request.key && is_list_of_words(request.name))
+    warn("this is taken as one name, and not as a list", "add each further lock with --also");
   if (!request.items.empty() && has_lost_item(request))
     warn("the command sets a variable to nothing, and does not use $KLOCK_ITEM",
          "has the calling shell expanded it? Give -c a text in single quotes");

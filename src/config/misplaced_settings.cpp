@@ -8,6 +8,8 @@
 #include "util/environment.hpp"
 #include "util/files/directory.hpp"
 #include "util/files/same_inode.hpp"
+#include "util/small_file.hpp"
+#include "util/text/split.hpp"
 
 #include <unistd.h>
 
@@ -28,6 +30,7 @@ constexpr const char* k_other_system_files[] = {
     "/etc/klock.toml", "/etc/klock.conf", "/etc/xdg/klock/klock.toml", "/usr/local/etc/klock/klock.toml"};
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.klock/klock.toml",
                                               "/.config/klock.toml"};
+constexpr std::size_t k_most_bytes_to_search = 65536;
 constexpr std::string_view k_extensions = "toml, toml.txt, tml, conf, cfg, ini, json, yaml, yml";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
@@ -111,6 +114,33 @@ bool is_read(const std::string& path) {
                              [&](const std::string& read) { return is_same_inode(read, path); });
 }
 
+// Whether a line of the file gives the URL of a server, as a key or as a variable.
+bool names_a_server(const std::string& path) {
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return false;
+  return std::ranges::any_of(split_at(read_small_file(path, k_most_bytes_to_search), '\n'),
+                             [](const std::string& line) {
+                               return (line.starts_with("url") || line.starts_with("KLOCK_URL=") ||
+                                       line.starts_with("export KLOCK_URL=")) &&
+                                      line.find("://") != line.npos;
+                             });
+}
+
+// Such a file may be meant for --config or for a service. But then a job without any URL probably lacks it.
+void add_unread_server(std::vector<std::string>& warnings) {
+  std::vector<std::string> paths = {"/etc/default/klock", "/etc/sysconfig/klock"};
+  const Directory entries = open_directory("/etc/klock");
+  while (const dirent* entry = entries ? readdir(entries.get()) : nullptr)
+    if (const std::string name = entry->d_name; name == "klock")
+      paths.emplace_back("/etc/klock/klock/klock.toml");
+    else if (name != "klock.toml" && (name.ends_with(".toml") || name.ends_with(".env")))
+      paths.push_back("/etc/klock/" + name);
+  if (const auto path = std::ranges::find_if(paths, names_a_server); path != paths.end())
+    warnings.push_back(
+        "warning: klock does not read the URL in " + *path +
+        ", so the store is this host; put that URL, or url = \"local:\", into /etc/klock/klock.toml");
+}
+
 // `others` are the paths outside of `directory`, each without `base` in front.
 void add_files(const std::string& directory, const std::string& base, std::span<const char* const> others,
                const RawValues& values, std::vector<std::string>& warnings) {
@@ -144,6 +174,7 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   add_files("/etc/klock", "", k_other_system_files, values, warnings);
   if (const char* const home = std::getenv("HOME"))
     add_files(home + std::string("/.config/klock"), home, k_other_user_files, values, warnings);
+  if (takes_locks && warnings.empty() && !values.contains("url")) add_unread_server(warnings);
   return warnings;
 }
 

@@ -140,6 +140,10 @@ void warn_of_default_database(Settings& settings) {
     settings.warnings.emplace_back(
         "warning: klock does not read PGDATABASE, so the locks are in the database that is named after the "
         "user; name the database in the URL");
+  if (!variable_text("PGSERVICE").empty() && (url->database.empty() || url->hosts.front().name.empty()))
+    settings.warnings.emplace_back(
+        "warning: klock does not read PGSERVICE, so the locks may be in another database than psql would "
+        "use; name the host and the database in the URL");
   if (const std::string meant = variable_text("PGUSER");
       url->database.empty() && url->user.empty() && !meant.empty() && meant != account_of(geteuid()).name)
     settings.warnings.emplace_back(

@@ -9,6 +9,7 @@ import time
 import pytest
 from support import shells
 from support.flock import script_up
+from support.mounts import after_mounts
 from support.proc import wait_until
 
 
@@ -206,7 +207,8 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("bash -c true", "'bash' was taken"), ("./import.sh -c true", "'./import.sh' was taken"), ("bash -c true --", ""),
     ("./import.sh -c ./import.sh", ""), ("n -c ./import.sh -s", "-s was taken"), ("n -s -c ./import.sh", ""), ("n -c true -s", ""),
     ("n --quiet true ./job", "takes no value"), ("n -q true ./job", ""), ("--once 20261227_202511 n true", ""),
-    ("n -c false -c true", "only its last value"), ("--ttl 90000 n true", ""), ("--once 2026-12-27-report n true", ""),
+    ("n -c false -c true", "only its last value"), ("db,files true", "not as a list"), ("cn=ann,dc=org true", ""),
+    ("--ttl 90000 n true", ""), ("--once 2026-12-27-report n true", ""),
     ("python3.11 ./import.sh", "'python3.11' was taken"), ("node1 ./import.sh", ""),
     ("--once 27.12.2026 n true", ""), ("--once 2026-12-27 n true", ""), ("--once 2026-12 --once-ttl 2d n true", ""),
     ("--once 2026-12 --once-ttl 31d n true", "")])
@@ -426,6 +428,20 @@ def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_s
     klock.let(f"home/{file}")
     done = klock.run("run", tmp_path.name, "true")
     assert done.status == 0 and (f"does not read {klock.directory}/home/{file};" in done.err if is_slip else done.err == "")
+
+
+@pytest.mark.parametrize("file, line, warns", [
+    ("default/klock", "KLOCK_URL=redis://db1", True), ("klock/production.toml", 'url = "redis://db1"', True),
+    ("klock/klock/klock.toml", 'url = "redis://db1"', True), ("klock/slow.toml", 'ttl = "2m"', False),
+    ("default/klock", "# KLOCK_URL=redis://db1", False)])
+def test_a_server_in_a_system_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, line, warns):
+    (tmp_path / "upper" / file).parent.mkdir(parents=True)
+    (tmp_path / "upper" / file).write_text(line + "\n")
+    (tmp_path / "scratch").mkdir()
+    klock = make_klock()
+    mounted = after_mounts(f"mount -t overlay -o lowerdir=/etc,upperdir={tmp_path}/upper,workdir={tmp_path}/scratch none /etc")
+    done = klock.start_program(*mounted, klock.path, "run", tmp_path.name, "true")
+    assert (done.wait(), f"does not read the URL in /etc/{file}" in done.err, bool(done.err)) == (0, warns, warns)
 
 
 def test_a_file_that_is_not_read_may_have_the_prefix_of_a_url(on_local):

@@ -88,10 +88,11 @@ def test_a_full_server_is_not_unavailable(server, make_klock):
     assert (done.status, done.out) == (69, "") and "too many connections" in done.err
 
 
+@pytest.mark.parametrize("variable", ["PGDATABASE", "PGSERVICE"])
 @pytest.mark.parametrize("database, warns", [("", True), ("app", False)])
-def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock, database, warns):
-    done = make_klock(server.url_of(database=database)).run("run", "n", "true", env={"PGDATABASE": "other"})
-    assert (done.status, "does not read PGDATABASE" in done.err, bool(done.err)) == (0, warns, warns)
+def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock, database, warns, variable):
+    done = make_klock(server.url_of(database=database)).run("run", "n", "true", env={variable: "other"})
+    assert (done.status, f"does not read {variable}" in done.err, bool(done.err)) == (0, warns, warns)
 
 
 @pytest.mark.parametrize("more, warns", [("", True), ("&dbname=app", False), ("&user=app", False)])

@@ -209,6 +209,15 @@ void warn_of_missing_part(const std::string& text, const std::string& name, cons
         "is a variable empty?"));
 }
 
+void warn_of_pattern_or_list(const RunRequest& request, const Context& context) {
+  const bool is_pattern = request.name.ends_with(":*");
+  if (is_pattern || (!request.key && is_list_of_words(request.name)))
+    context.say.tell(about(
+        request.name,
+        std::string("warning: this is taken as one name, and not as a ") + (is_pattern ? "pattern" : "list"),
+        {}, "add each further lock with --also"));
+}
+
 void warn_of_slips_in_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -347,10 +356,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   };
   if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
     check("the name", request.name);
-  if (request.name.ends_with(":*"))
-    warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
-  if (!request.key && is_list_of_words(request.name))
-    warn("this is taken as one name, and not as a list", "add each further lock with --also");
+  warn_of_pattern_or_list(request, context);
   if (!request.items.empty() && has_lost_item(request))
     warn("the command sets a variable to nothing, and does not use $KLOCK_ITEM",
          "has the calling shell expanded it? Give -c a text in single quotes");

@@ -177,12 +177,19 @@ def test_no_renewal_loses_among_a_hundred_readers_and_a_hundred_waiters(make_pos
 
 @pytest.mark.deep
 def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres):
-    assert on_postgres.run("run", "--once", "k", "--latest", "old", "true").status == 0
+    olds = []
+
+    def leaves_uncounted_events():
+        """Any run may tidy up, and so count its own events."""
+        olds.append(on_postgres.run("run", "--once", f"k{len(olds)}", "--latest", "old", "true").status)
+        return postgres.psql("SELECT count(uncounted) > 0 FROM klock.events") == "t"
+
+    wait_until(leaves_uncounted_events, what="an event is left to copy")
+    postgres.psql("INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT prefix, at_us, data, uncounted FROM "
+                  "(SELECT * FROM klock.events WHERE uncounted IS NOT NULL ORDER BY id LIMIT 1) AS first, generate_series(1, 11000)")
     assert on_postgres.run("acquire", "--for", "1h", "abandoned").status == 0
     postgres.psql(f"UPDATE klock.locks SET changed_us = changed_us - {MONTH_US}",
-                  *(f"UPDATE klock.{table} SET expires_us = expires_us - {MONTH_US}" for table in ("marks", "newest", "entries")),
-                  "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT prefix, at_us, data, uncounted "
-                  "FROM (SELECT * FROM klock.events ORDER BY id LIMIT 1) AS first, generate_series(1, 11000)")
+                  *(f"UPDATE klock.{table} SET expires_us = expires_us - {MONTH_US}" for table in ("marks", "newest", "entries")))
     runs = []
 
     def is_tidy():
@@ -191,9 +198,9 @@ def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres)
 
     wait_until(is_tidy, timeout=200, what="the log is cut", pause=0)
     left = "SELECT lock FROM klock.marks UNION SELECT lock FROM klock.newest UNION SELECT lock FROM klock.entries"
-    assert set(runs) == {0} and postgres.psql(left, "SELECT lock FROM klock.locks WHERE lock = 'klock:old'") == ""
+    assert set(olds + runs) == {0} and postgres.psql(left, "SELECT lock FROM klock.locks WHERE lock = 'klock:old'") == ""
     counted = {group["group"]: group for group in json.loads(on_postgres.run("stats", "--json").out)}
-    assert (counted["old"]["acquired"], counted["new"]["succeeded"], counted["abandoned"]["expired"]) == (11001, len(runs), 1)
+    assert (counted["old"]["acquired"], counted["new"]["succeeded"], counted["abandoned"]["expired"]) == (11000 + len(olds), len(runs), 1)
 
 
 def test_following_the_log_misses_no_event_that_commits_late(on_postgres, postgres):

@@ -10,11 +10,13 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <array>
 
 namespace klock {
 namespace {
 
 constexpr std::size_t k_shortest_commit_id = 7;
+constexpr std::array k_link_names{"current", "latest", "live"};
 
 // Whether `link` is a symbolic link to a directory above `real`, but below the link's own directory.
 bool leads_down_to(const std::string& link, const std::string& real) {
@@ -23,12 +25,18 @@ bool leads_down_to(const std::string& link, const std::string& real) {
   return real.starts_with(target) && target.size() > link.rfind('/') + 1;
 }
 
-// Looks for a link `current` beside any directory of the path, and for a link `app` beside a directory such
-// as `app-1.2` or `app_blue`.
+// Looks for a link such as `current` beside any directory of the path, and for a link `app` beside a
+// directory such as `app-1.2` or `app_blue`.
 bool has_link_beside(const std::string& real) {
   const std::size_t file = real.rfind('/');
-  for (std::size_t at = real.find_first_of("/-_", 1); at < file; at = real.find_first_of("/-_", at + 1))
-    if (leads_down_to(real.substr(0, at) + (real[at] == '/' ? "/current" : ""), real)) return true;
+  for (std::size_t at = real.find_first_of("/-_", 1); at < file; at = real.find_first_of("/-_", at + 1)) {
+    const auto leads_down = [&](const char* name) {
+      return leads_down_to(real.substr(0, at + 1) + name, real);
+    };
+    if (real[at] == '/' ? std::ranges::any_of(k_link_names, leads_down)
+                        : leads_down_to(real.substr(0, at), real))
+      return true;
+  }
   return false;
 }
 
@@ -47,21 +55,29 @@ std::string absolute_as_typed(const std::string& typed) {
   return (is_same_inode(directory, ".") ? directory : real_path(".")) + '/' + typed;
 }
 
-// Whether a link has brought the name of a release into the path. A link to the file itself may be a program,
-// such as `python3` for `python3.11`, or a descriptor in /dev/fd, and so does not count.
-bool has_gained_release_name(const std::string& typed) {
-  const std::string path = absolute_as_typed(typed);
-  const std::string directory = path.substr(0, path.rfind('/') + 1);
-  const std::vector<std::string> given = split_at(directory, '/');
-  return std::ranges::any_of(split_at(real_path(directory), '/'), [&](const std::string& name) {
+// Whether the typed path has a link such as `current`, or a link that brings in the name of a release. The
+// file's own name does not count, as in `python3` for `python3.11`, and neither does the link of a
+// descriptor.
+bool has_typed_link(const std::string& real, const std::string& typed) {
+  if (typed.starts_with("/dev/") || typed.starts_with("/proc/")) return false;
+  const auto directories_of = [](const std::string& path) {
+    return split_at(path.substr(0, path.rfind('/')), '/');
+  };
+  const std::vector<std::string> given = directories_of(absolute_as_typed(typed));
+  const std::vector<std::string> found = directories_of(real);
+  const auto is_lost = [&](const char* link) {
+    return std::ranges::count(given, link) > std::ranges::count(found, link);
+  };
+  const auto is_gained = [&](const std::string& name) {
     return is_release_name(name) && std::ranges::count(given, name) == 0;
-  });
+  };
+  return std::ranges::any_of(k_link_names, is_lost) || std::ranges::any_of(found, is_gained);
 }
 
 }  // namespace
 
 bool is_below_deployment_link(const std::string& real, const std::string& typed) {
-  return has_link_beside(real) || (!typed.empty() && typed != real && has_gained_release_name(typed));
+  return has_link_beside(real) || (!typed.empty() && typed != real && has_typed_link(real, typed));
 }
 
 }  // namespace klock

@@ -365,6 +365,7 @@ void ScriptSteps::await_tails() {
     return is_earlier(one) || is_klock(one) || pipe_at(one.path("fd/0")) == input;
   });
   survivors_.find_tails(last_shell_, std::move(steps));
+  survivors_.find_workers();
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 
@@ -390,7 +391,8 @@ void ScriptSteps::await_end_of_trap() const {
 }
 
 std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
-  if (!shell_.has_ended() || !is_our_proc()) return {};
+  if (!is_our_proc()) return {};
+  if (!shell_.has_ended()) return survivors_.lasting_background_workers();
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
   return survivors_.find({.shell = last_shell_,
                           .status = status,
@@ -433,7 +435,8 @@ std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<Pr
 // shell, because a logger cannot end while we keep its input open.
 ScriptSteps::Listener ScriptSteps::find_listener(const std::vector<ProcessFacts>& steps,
                                                  const std::vector<ProcessFacts>& below) const {
-  if (steps.empty()) return {.pid = listener_.pid};
+  // A shell may just be starting its logger. A program that has taken the shell's place needs no step.
+  if (steps.empty() && is_shell(last_shell_)) return {.pid = listener_.pid};
   const ino_t errors = is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
   if (errors == 0) return {};
   const auto logger = std::ranges::find_if(steps, [&](const ProcessFacts& one) {

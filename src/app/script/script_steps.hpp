@@ -52,9 +52,10 @@ class ScriptSteps {
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;
-  // See SurvivorSearch::find(). Finds nothing while the shell lives.
+  // See SurvivorSearch::find(). While the shell lives, finds only the orphans that await_tails() has taken
+  // for workers.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
-  // See KeptWork. It goes by record(), and is 0 before the first step.
+  // See KeptWork. It goes by record(), and is 0 before a shell's first step.
   pid_t listener_to_keep(bool can_lose_hold) const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;

@@ -84,6 +84,10 @@ void SurvivorSearch::find_workers() {
   std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_->has(one); });
 }
 
+std::vector<ProcessFacts> SurvivorSearch::lasting_background_workers() const {
+  return background_ ? background_->lasting([this] { return workers_; }, k_time_for_tail) : workers_;
+}
+
 // An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
 // earlier process may have been given work too, if it has started a program since.
 std::vector<ProcessFacts> SurvivorSearch::earlier_workers() const {
@@ -124,8 +128,7 @@ std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
       has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));
   if (has_succeeded && (end.is_interactive || !may_have_trapped)) {
     std::vector<ProcessFacts> left = those_that_live_on(outside_inner_runs(doubtful_));
-    return left.empty() && background_ ? background_->lasting([this] { return workers_; }, k_time_for_tail)
-                                       : left;
+    return left.empty() ? lasting_background_workers() : left;
   }
   const SearchTurn turn(end.was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
   const auto search = [&] { return candidates(end); };

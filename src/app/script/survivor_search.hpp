@@ -43,8 +43,9 @@ class SurvivorSearch {
   void find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children = {});
   // Waits up to two seconds for those processes, and returns the rest.
   std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
-  // Call it when the shell has ended, and seems to have succeeded.
+  // Call it when the shell releases, or has ended and seems to have succeeded.
   void find_workers();
+  std::vector<ProcessFacts> lasting_background_workers() const;  // see BackgroundWorkers::lasting()
   bool has_tails_or_workers() const { return !tails_.empty() || !workers_.empty(); }
 
   // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has

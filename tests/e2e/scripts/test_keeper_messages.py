@@ -43,9 +43,10 @@ def test_a_socket_gets_the_message(force):
         assert b"forced the release" in ours.recv(4096)
 
 
+@pytest.mark.parametrize("step", ["head -n 1; true", "exec head -n 1"])
 @pytest.mark.parametrize("line", ['eval "$(klock acquire --ttl 2m n)"', "exec 9>n; klock flock --ttl 2m 9"])
-def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_redis, client, line):
-    script = shells.start(on_redis, f"({line}; echo up; head -n 1; true) 2>&1 | cat; echo closed")
+def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_redis, client, line, step):
+    script = shells.start(on_redis, f"({line}; echo up; {step}) 2>&1 | cat; echo closed")
     wait_until(lambda: "up" in script.out, what="held")
     await_pipe_in_keeper(on_redis)
     client.flushdb()

@@ -360,3 +360,10 @@ def test_the_service_of_a_successful_job_is_not_named(on_local, form, text):
     wait_until(lambda: not shells.keepers(on_local), what="no keeper is left")
     os.kill(service, signal.SIGKILL)
     assert (status, job.err) == (0, "")
+
+
+@pytest.mark.parametrize("text", ["LOOP; klock release n; read -r x", "trap 'klock release n' EXIT; LOOP"])
+def test_such_a_worker_is_named_after_a_release_too(on_local, text):
+    job, worker = start_job(on_local, FORMS[1], text.replace("LOOP", f"echo a | while read -r file; do {WORKER} & done; wait"))
+    end_named(job, worker)
+    shells.finish(job)

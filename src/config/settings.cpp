@@ -123,6 +123,20 @@ void warn_of_months(const RawValues& values, Settings& settings) {
   }
 }
 
+// These settings mean nothing without a server.
+void warn_of_missing_url(Settings& settings) {
+  if (settings.url_text.given()) return;
+  const auto warn = [&](const std::string& what) {
+    settings.warnings.push_back(
+        "warning: " + what +
+        " is set, but no URL, so the store is this host; set a URL, or url = \"local:\"");
+  };
+  if (settings.password_file.given() || !variable_text("KLOCK_PASSWORD_FILE").empty())
+    warn("a password file");
+  else if (settings.tls_ca.given() || settings.tls_cert.given() || settings.sentinel_user.given())
+    warn("an option for TLS or Sentinel");
+}
+
 // psql would complete the URL from the variable, and so reach another database than klock does.
 void warn_of_default_database(Settings& settings) {
   const auto* const url = std::get_if<PostgresUrl>(&settings.url);
@@ -206,11 +220,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   // A file that was skipped is not used all the same: it could move the locks of an existing service.
   for (const std::string& why : {why_user_file_is_skipped(values), why_usual_files_are_missed(values)})
     if (!why.empty()) settings.warnings.push_back("warning: " + why);
-  if (!settings.url_text.given() &&
-      (settings.password_file.given() || !variable_text("KLOCK_PASSWORD_FILE").empty()))
-    settings.warnings.push_back(
-        "warning: a password file is set, but no URL, so the store is this host; set a URL, or url = "
-        "\"local:\"");
+  warn_of_missing_url(settings);
   for (std::string& warning : misplaced_settings(values, subcommand))
     settings.warnings.push_back(std::move(warning));
   fit_waiting(settings, subcommand);

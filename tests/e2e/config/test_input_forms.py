@@ -476,6 +476,7 @@ def test_a_named_file_that_drops_the_usual_prefix_gets_a_warning(make_klock, tmp
 def test_a_password_without_a_url_gets_a_warning(make_klock, tmp_path):
     klock, env = make_klock(), {"KLOCK_PASSWORD_FILE": "password"}
     assert "but no URL" in klock.run("run", tmp_path.name, "true", env=env).err
+    assert "but no URL" in klock.run("run", "--sentinel-user", "batch", tmp_path.name, "true").err
     assert klock.run("run", "--url", "local:", tmp_path.name, "true", env=env).err == ""
 
 

@@ -49,13 +49,16 @@ class Contenders:
         wait_until(lambda: len(self.fences()) >= aim, timeout=timeout, what="they go on")
 
     def overlaps(self):
-        """How often one came while another was inside, or had a fence that was not above all before."""
+        """How often one came while another was inside, or had a fence that was not above all before. One that was stopped
+        inside has written no end, and counts as being inside until the next one comes."""
+        lines = sorted(self._lines(), key=lambda line: int(line[2]))
+        ended = {fence for what, fence, _ in lines if what == "out"}
         inside, found, last = set(), 0, 0
-        for what, fence, _ in sorted(self._lines(), key=lambda line: int(line[2])):
+        for what, fence, _ in lines:
             if what == "out":
                 inside.discard(fence)
                 continue
             found += bool(inside) or int(fence) <= last
             last = max(last, int(fence))
-            inside.add(fence)
+            inside = (inside & ended) | {fence}
         return found

@@ -81,13 +81,6 @@ void warn_of_times(const ParsedWords& words) {
            " is taken as seconds, and not as a time or a date; give a length such as 6h");
 }
 
-// The lease of `SET ... PX 30000` is in milliseconds. Whole hours are meant as they stand.
-void warn_of_milliseconds(const ParsedWords& words) {
-  const std::string ttl = value_of(words, "ttl").value_or("");
-  if (const auto number = to_number<unsigned>(ttl).value_or(0); number % 5000 == 0 && number % 3600 != 0)
-    warn("--ttl " + ttl + " is taken as seconds; write " + ttl + "ms or " + ttl + "s");
-}
-
 void warn_of_count(const ParsedWords& words) {
   const std::string list = value_of(words, "one-of").value_or("");
   if (to_number<unsigned>(list).value_or(0) > 1)
@@ -119,7 +112,6 @@ void warn_of_options(const ParsedWords& words) {
   warn_of_swallowed_option(words);
   warn_of_months(words);
   warn_of_times(words);
-  warn_of_milliseconds(words);
   warn_of_count(words);
   warn_of_unread_variables(words);
 }

@@ -10,6 +10,7 @@
 #include "util/account.hpp"
 #include "util/environment.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/number.hpp"
 
 #include <unistd.h>
 
@@ -123,6 +124,16 @@ void warn_of_months(const RawValues& values, Settings& settings) {
   }
 }
 
+// The lease of `SET ... PX 30000` is in milliseconds. Whole hours are meant as they stand.
+void warn_of_milliseconds(const RawValues& values, Settings& settings) {
+  const auto ttl = values.find("ttl");
+  if (ttl == values.end()) return;
+  const std::string& text = ttl->second.value;
+  if (const auto number = to_number<unsigned>(text).value_or(0); number % 5000 == 0 && number % 3600 != 0)
+    settings.warnings.push_back("warning: " + settings.ttl.source() + ": " + text +
+                                " is taken as seconds; write " + text + "ms or " + text + "s");
+}
+
 // These settings mean nothing without a server.
 void warn_of_missing_url(Settings& settings) {
   if (settings.url_text.given()) return;
@@ -214,6 +225,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
     settings.warnings.push_back("warning: " + settings.prefix.source() + ": the prefix '" +
                                 settings.prefix.value + "' seems to lack a part; is a variable empty?");
   warn_of_months(values, settings);
+  warn_of_milliseconds(values, settings);
   warn_of_default_database(settings);
   if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))
     settings.warnings.emplace_back("warning: --config names an empty pipe; has its writer failed?");

@@ -71,6 +71,10 @@ std::string hidden_cause(std::string_view text, std::size_t number) {
       return "the line contains " + kind + "; type it again with plain spaces, hyphens and straight quotes";
     line.remove_prefix(std::max<std::size_t>(point.length, 1));
   }
+  for (std::size_t length = 0; !text.empty(); text.remove_prefix(length)) {
+    length = decode_utf8(text).length;
+    if (length == 0) return "the file is in another encoding, such as Latin-1; save it as UTF-8";
+  }
   return {};
 }
 

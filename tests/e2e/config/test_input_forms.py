@@ -82,6 +82,7 @@ def test_a_password_in_the_place_of_the_user(make_klock, make_redis):
 FILES = {
     "UTF-16": 'ttl = "30s"\n'.encode("utf-16"),
     ":2: not valid TOML: the line contains a no-break space": '# \u201cx\u201d\nttl\u00a0= "30s"\n'.encode(),
+    "Latin-1; save it as UTF-8": '# ge\u00e4ndert\nttl = "30s"\n'.encode("latin-1"),
     "typographic quote": "ttl = \u201c30s\u201d\n".encode(),
     "typographic dash": 'kill\u2013after = "3s"\n'.encode(),
     "carriage return": b"# first\rttl = 30\r",
@@ -376,6 +377,8 @@ def test_a_key_that_nobody_has_expanded_gets_a_warning(on_local, key):
 
 
 @pytest.mark.parametrize("line, words", [("klock run --config <(false) n true", "empty pipe"), ("klock run n -c ''", "-c is empty"),
+                                         ("KLOCK_TTL=30000 klock run n true", "KLOCK_TTL: 30000 is taken as seconds"),
+                                         ("klock run --config <(echo 'ttl = 30000') n true", "write 30000ms"),
                                          ("KLOCK_TTL=P5M klock run n true", "KLOCK_TTL: P5M is taken as months"),
                                          ("""klock run --config <(echo 'max-hold = "P5M"') n true""", "as months")])
 def test_a_slip_in_any_source_gets_one_warning(on_local, line, words):

@@ -54,7 +54,9 @@ bool BackgroundWorkers::has(const ProcessFacts& process) const {
   const std::string input = link_target(process.path("fd/0"));
   const bool is_filter =
       input.starts_with("pipe:") && input != input_ && !is_background_job(process, starter_);
-  return !is_filter && writes_to_output(process);
+  // A subshell or timeout(1) may only be waiting for a klock, which sees to its own lock.
+  return !is_filter && writes_to_output(process) &&
+         std::ranges::none_of(all_descendants(process.pid), is_klock);
 }
 
 std::vector<ProcessFacts> BackgroundWorkers::lasting(const std::function<std::vector<ProcessFacts>()>& search,

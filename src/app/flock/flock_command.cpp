@@ -65,6 +65,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   if (!can_start) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
+  run.plan.is_for_file = true;
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };
   // Unlike `klock run`, flock(1) does not wait for the daemons of `setsid PROGRAM`.

@@ -177,7 +177,12 @@ bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts&
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
   // is_background_job() goes by ignored signals, which reveal nothing under a shell with job control.
   if (is_interactive_shell(holder)) return false;
-  return is_background_job(ancestors().front(), holder);
+  // bash lets only the subshell of `(klock wait n; next) &` ignore them, and not its commands.
+  for (const ProcessFacts& one : ancestors()) {
+    if (one.pid == holder.pid) break;
+    if (is_background_job(one, holder)) return true;
+  }
+  return false;
 }
 
 bool SelfDeadlockCheck::adopt(std::vector<Claim>& claims) {

@@ -76,7 +76,7 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
       search, [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); },
       has_succeeded ? time_for_tail() : k_time_to_end);
   // A worker of `klock flock` inherits the file, unless the user has closed it on purpose.
-  if (left.empty() && has_succeeded && !plan.keeps_lock)
+  if (left.empty() && has_succeeded && !plan.is_for_file)
     left = BackgroundWorkers(self).lasting(search, time_for_tail());
   if (left.empty()) return std::nullopt;
   return warn_of_remaining(left);

@@ -367,3 +367,13 @@ def test_such_a_worker_is_named_after_a_release_too(on_local, text):
     job, worker = start_job(on_local, FORMS[1], text.replace("LOOP", f"echo a | while read -r file; do {WORKER} & done; wait"))
     end_named(job, worker)
     shells.finish(job)
+
+
+@pytest.mark.parametrize("line", ["klock run n dash -c '(unset KLOCK_TOKEN KLOCK_HELD; klock run n touch ran; :) & WAIT'",
+                                  "klock run n bash -c '(unset KLOCK_TOKEN KLOCK_HELD; klock run n touch ran; :) & WAIT'",
+                                  ACQUIRE + "(klock wait -v n 2>log; touch ran) & until [ -s log ]; do sleep 0.02; done",
+                                  "klock flock -o f bash -c '(klock flock f touch ran; :) & sleep 0.3'"])
+def test_a_follow_up_in_a_background_subshell_waits_and_is_not_named(on_local, line):
+    job = shells.run(on_local, line.replace("WAIT", "until klock status n | grep -q waiting; do sleep 0.02; done"))
+    wait_until(lambda: os.path.exists(f"{on_local.directory}/ran") and not on_local.leftovers(), what="the follow-up has run")
+    assert (job.status, job.err) == (0, "")

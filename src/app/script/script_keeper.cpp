@@ -19,6 +19,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -191,7 +192,11 @@ class Script final : public KeptWork {
     if (now < next_check_) return;
     const Duration used = thread_processor_time();
     steps_.record();
-    rested_at_ = now + std::min((thread_processor_time() - used) * k_rest_factor, k_longest_step_pause);
+    // One check may be slow by chance, as on a busy virtual machine, and must not leave the next steps
+    // unseen.
+    const Duration cost = thread_processor_time() - used;
+    const Duration usual_cost = std::min(cost, std::exchange(last_cost_, cost));
+    rested_at_ = now + std::min(usual_cost * k_rest_factor, k_longest_step_pause);
     next_check_ = std::max(now + pauses_.next(), rested_at_);
     if (!steps_socket_ && steps_.has_su_session())
       steps_socket_ = above_stdio(bind_abstract(steps_address(options_.claim.token.id()), SOCK_DGRAM));
@@ -213,6 +218,7 @@ class Script final : public KeptWork {
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
   bool was_released_ = false;  // by `klock release`
+  Duration last_cost_{};       // the processor time of the last check
   Instant rested_at_{};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

@@ -8,7 +8,7 @@ import pytest
 from support import shells
 from support.flock import file_is_free, in_store, name_of, script_up
 from support.mounts import need_mount_namespace
-from support.proc import SLOW, alive, holds_for, wait_until
+from support.proc import SLOW, alive, descendants, holds_for, wait_until
 from test_survivors import ACQUIRE, DETACHED, STEP, assert_named, start
 
 FAIL = "until [ -e go ]; do sleep 0.02; done; exit 1"
@@ -313,8 +313,18 @@ def test_a_release_waits_for_the_tail_of_a_pipeline(on_local, pipeline):
     assert (script.status, script.err) == (0, "")
 
 
+def end_after_check(klock, text):
+    """Runs a script whose last step is a cat(1) that reads the script's input."""
+    script = shells.start(klock, text)
+    wait_until(lambda: any(p.comm == "cat" for p in descendants(script.pid)), what="the last step runs")
+    script.await_rest()
+    shells.await_keeper_check(klock)
+    shells.finish(script)
+    return script
+
+
 def test_the_reader_of_a_scripts_own_output_keeps_the_lock_briefly(on_local):
-    script = shells.run(on_local, ACQUIRE + f"exec > >(cat; sleep 0.3; touch finished); echo; sleep {0.2 * SLOW}; :")
+    script = end_after_check(on_local, ACQUIRE + "exec > >(tail; sleep 0.3; touch finished); echo; cat; :")
     assert (on_local.run("run", "n", "test", "-e", "finished").status, script.err) == (0, "")
 
 
@@ -323,8 +333,8 @@ def test_the_reader_of_a_scripts_own_output_keeps_the_lock_briefly(on_local):
 def test_the_logger_of_a_failed_script_is_not_named_and_hides_no_worker(on_local, loggers, has_worker):
     worker = "sleep 1000 >/dev/null 2>&1 & echo $! >pid;" if has_worker else ""
     with open(f"{on_local.directory}/job", "w") as file:
-        file.write(f"{ACQUIRE} exec {loggers}; {worker} sleep {0.2 * SLOW}; exit 1")
-    job = shells.run(on_local, "bash job 2>&1 | cat; kill $(cat pid)")
+        file.write(f"{ACQUIRE} exec {loggers}; {worker} cat; exit 1")
+    job = end_after_check(on_local, "bash job 2>&1 | tee out; kill $(cat pid)")
     assert ("(sleep) goes on" in job.out, job.out.count("\n")) == (has_worker, int(has_worker))
 
 

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from .proc import marked, wait_until
+from .proc import marked, status_field, wait_until
 
 POSIX = {"bash": ["bash"], "dash": ["dash"], "zsh": ["zsh", "-f"], "mksh": ["mksh"], "ksh93": ["ksh93"]}
 FISH = ["fish", "--no-config"]
@@ -55,3 +55,14 @@ def keepers(klock):
 def keeper(klock):
     (pid,) = wait_until(lambda: keepers(klock), what="the keeper")
     return pid
+
+
+def await_keeper_check(klock):
+    """Until the keeper has looked at the script as it is now. It sleeps once after each look, and the first may be under way."""
+    pid = keeper(klock)
+
+    def sleeps():
+        return int(status_field(pid, "voluntary_ctxt_switches"))
+
+    before = sleeps()
+    wait_until(lambda: sleeps() >= before + 3, 10, "the keeper has looked")

@@ -214,10 +214,7 @@ void ScriptSteps::on_shell_end(bool is_stopping) {
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
   if (!status_) survivors_.set_doubtful(doubtful_steps());
-  if (status_.value_or(0) == 0 && !is_interactive_) {
-    survivors_.find_tails(last_shell_);
-    survivors_.find_workers();
-  }
+  if (status_.value_or(0) == 0 && !is_interactive_) survivors_.find_tails_and_workers(last_shell_);
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (was_shell_killed()) {
@@ -364,8 +361,7 @@ void ScriptSteps::await_tails() {
   std::erase_if(steps, [&](const ProcessFacts& one) {
     return is_earlier(one) || is_klock(one) || pipe_at(one.path("fd/0")) == input;
   });
-  survivors_.find_tails(last_shell_, std::move(steps));
-  survivors_.find_workers();
+  survivors_.find_tails_and_workers(last_shell_, std::move(steps));
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 

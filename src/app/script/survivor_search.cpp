@@ -65,8 +65,11 @@ void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vecto
     if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
 }
 
-void SurvivorSearch::find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children) {
-  std::ranges::move(likely_orphans_.tagged_in_session(), std::back_inserter(children));
+void SurvivorSearch::find_tails_and_workers(const ProcessFacts& shell, std::vector<ProcessFacts> children) {
+  const std::vector<ProcessFacts> orphans = likely_orphans_.tagged_in_session();
+  workers_ = outside_inner_runs(orphans, holds_only_other_locks);
+  std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_ || !background_->has(one); });
+  children.insert(children.end(), orphans.begin(), orphans.end());
   tails_ = outside_inner_runs(std::move(children));
   std::erase_if(tails_, [&](const ProcessFacts& one) { return !is_unfinished_tail(one, shell, input_); });
 }
@@ -76,12 +79,6 @@ std::vector<ProcessFacts> SurvivorSearch::lasting_tails(const ProcessFacts& shel
     return getsid(one.pid) != session_ || is_under_nohup(one, shell);
   };
   return lasting_workers([this] { return tails_; }, is_detached, k_time_for_tail);
-}
-
-void SurvivorSearch::find_workers() {
-  if (!background_) return;
-  workers_ = outside_inner_runs(likely_orphans_.tagged_in_session(), holds_only_other_locks);
-  std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_->has(one); });
 }
 
 std::vector<ProcessFacts> SurvivorSearch::lasting_background_workers() const {

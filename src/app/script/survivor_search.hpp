@@ -39,12 +39,10 @@ class SurvivorSearch {
   // These steps count as unfinished even if the shell seems to have succeeded.
   void set_doubtful(std::vector<ProcessFacts> steps) { doubtful_ = std::move(steps); }
   // Call it when the shell seems to have succeeded, or releases and still has `children`. See
-  // is_unfinished_tail().
-  void find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children = {});
-  // Waits up to two seconds for those processes, and returns the rest.
+  // is_unfinished_tail() and BackgroundWorkers.
+  void find_tails_and_workers(const ProcessFacts& shell, std::vector<ProcessFacts> children = {});
+  // Waits up to two seconds for those tails, and returns the rest.
   std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
-  // Call it when the shell releases, or has ended and seems to have succeeded.
-  void find_workers();
   std::vector<ProcessFacts> lasting_background_workers() const;  // see BackgroundWorkers::lasting()
   bool has_tails_or_workers() const { return !tails_.empty() || !workers_.empty(); }
 

@@ -7,6 +7,7 @@ import subprocess
 import time
 
 import pytest
+from support import shells
 from support.hosts import become
 from support.mounts import after_mounts
 from support.proc import SLOW, alive, wait_until
@@ -252,3 +253,17 @@ def test_a_holder_notices_that_its_directory_has_moved(make_klock, tmp_path, cha
     wait_until(lambda: subprocess.run(f"grep -qs ^inotify /proc/{holder.pid}/fdinfo/*", shell=True).returncode == 0, what="it watches")
     subprocess.run(change, shell=True, cwd=tmp_path, check=True)
     assert holder.wait() == 79 and "lost" in holder.err
+
+
+@pytest.mark.parametrize("change", ["ln -sfn v2 current", "mv v1 v0; mkdir v1"])
+def test_a_script_is_stopped_if_its_directory_changes_behind_a_link(make_klock, tmp_path, change):
+    for version in "v1", "v2":
+        (tmp_path / version).mkdir()
+    (tmp_path / "current").symlink_to("v1")
+    (tmp_path / "app").symlink_to("current")
+    klock = make_klock(f"local:{tmp_path}/app/locks")
+    script = shells.hold(klock, "n")
+    watches = f"grep -qs ^inotify /proc/{shells.keeper(klock)}/fdinfo/*"
+    wait_until(lambda: subprocess.run(watches, shell=True).returncode == 0, what="the keeper watches")
+    subprocess.run(change, shell=True, cwd=tmp_path, check=True)
+    assert script.wait() == 143 and "lost" in script.err

@@ -12,7 +12,8 @@
 
 namespace klock {
 
-// How often a process checks its lock file if it has no inotify watch.
+// How often a process checks its lock file if it has no inotify watch. A holder always checks the file's
+// path this often.
 inline constexpr std::chrono::seconds k_unwatched_interval{1};
 // How often a process checks its lock file if it has a watch. A holder needs this check only to keep the
 // file's date fresh.

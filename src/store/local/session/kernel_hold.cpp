@@ -96,16 +96,18 @@ Result<Wake> KernelHold::wait_for_change(Instant until, Interrupt interrupt) {
   if (!state_.lease) return TokenHold(local_).wait_for_change(until, interrupt);
   watch_files();
   Instant listen_from{};
+  Instant check_at{};
   Duration quiet_time = k_quiet_time;
   // The first check comes after the watches are set, or a change just before them would be missed.
   for (bool must_check = true;;) {
     if (std::exchange(must_check, false)) {
       KLOCK_TRY(changed, has_changed());
       if (changed) return Wake::changed;
+      check_at = BootClock::now() + events_.poll_interval();
     }
     const bool listens = BootClock::now() >= listen_from;
-    const Instant slice = std::min(
-        {until, Instant(BootClock::now() + events_.poll_interval()), listens ? k_never : listen_from});
+    const Instant slice =
+        std::min({until, Instant(BootClock::now() + k_unwatched_interval), listens ? k_never : listen_from});
     std::array<pollfd, 2> fds{pollfd{interrupt.fd, POLLIN, 0},
                               pollfd{listens ? events_.fd() : -1, POLLIN, 0}};
     if (poll_or_exit(fds, poll_timeout(slice)) > 0) {
@@ -119,7 +121,8 @@ Result<Wake> KernelHold::wait_for_change(Instant until, Interrupt interrupt) {
       listen_from = now + quiet_time;
     }
     if (until != k_never && now >= until) return Wake::timeout;
-    must_check |= listens && now >= slice;
+    // No event tells that the path leads elsewhere after a mount, or after a change behind a link.
+    must_check |= listens && now >= slice && (now >= check_at || !is_file_current().value_or(true));
   }
 }
 

@@ -109,6 +109,8 @@ bool is_doubtful(const std::string& text, std::int64_t moment_ms, const ParsedWo
   if (has_both && text != "0" && to_number<unsigned>(text).value_or(99) <= 24) return true;
   // Six digits may be a date without its century, or a time with seconds.
   if (text.size() == 6 && text[0] != '0' && to_number<unsigned>(text).value_or(0) % 3600 != 0) return true;
+  // Three digits may be a quarter of an hour in the morning.
+  if (to_number<unsigned>(text) && has_item("15, 30, 45", text.substr(1))) return true;
   if (text.size() != 4 || text.find_first_not_of("0123456789.") != text.npos) return false;
   if (text[0] == '0' || text[2] > '5') return false;
   if (text[1] == '.') return true;

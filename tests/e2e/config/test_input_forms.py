@@ -135,7 +135,8 @@ def test_times_of_the_log(on_local):
     assert events("--since", tomorrow) == []
     for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("22:00-06:00", True), ("2026-01-01T01:00-05:00", False):
         assert ("for a range" in on_local.run("log", "--since", text).err) == is_range, text
-    for words in (["--since", "9.30"], ["--since", "2200"], ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
+    for words in (["--since", "9.30"], ["--since", "930"], ["--since", "2200"],
+                  ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
                   ["--since", "3:00", "pm"], ["--since", "22", "--until", "6"], ["--since", "22:00", "06:00"], ["--since", "05:00", "yesterday"],
                   ["--since", "yesterday 00:00", "--until", "00:00:01"], ["--since", "261227"], ["--since", "27122026"],
                   ["--until", time.strftime("%b %d", time.localtime(time.time() + 5 * 86400))]):

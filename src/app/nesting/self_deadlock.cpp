@@ -185,8 +185,15 @@ bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts&
   return false;
 }
 
-bool SelfDeadlockCheck::adopt(std::vector<Claim>& claims) {
+bool SelfDeadlockCheck::adopt(const Context& context, std::vector<Claim>& claims) {
   if (finding_ != Finding::joinable || !lost_tokens_) return false;
+  // A wait might never end, but the caller may just as well go on with its own work.
+  if (dropped_on_purpose())
+    context.say.tell(
+        about(claims.front().lock.as_typed(),
+              "warning: KLOCK_HELD is unset, but this run joins its caller's hold, as the caller "
+              "may be waiting for it",
+              {}, "to queue a follow-up, start klock itself with &; to join, keep KLOCK_HELD"));
   adopt_tokens(std::exchange(*lost_tokens_, {}));
   for (Claim& claim : claims) claim.ancestors = ancestor_tokens();
   finding_ = Finding::nothing;

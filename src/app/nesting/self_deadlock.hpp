@@ -31,8 +31,8 @@ class SelfDeadlockCheck {
 
   // For a run, after is_in_the_way(). Returns true if the hold's token was found in an ancestor's
   // environment. The token has then been added to `claims`, and another attempt joins the hold. Returns true
-  // at most once.
-  bool adopt(std::vector<Claim>& claims);
+  // at most once, and warns if the caller seems to have removed the token on purpose.
+  bool adopt(const Context& context, std::vector<Claim>& claims);
 
   // If our caller's hold is in the way, prints that with a remedy, and returns `busy_status`, or k_exit_busy
   // in place of 0. Returns nullopt without a message if no such hold was found, or if `busy_status` is 0 and

@@ -42,7 +42,7 @@ class LockWait {
       run_.outcome.report.waited_ms = std::chrono::floor<Milliseconds>(BootClock::now() - run_.begun).count();
       // If adopt() recovers a caller's token that our environment had lost, try again to join the caller's
       // hold.
-      if (!result || !self_deadlock_.adopt(run_.plan.claims)) return result;
+      if (!result || !self_deadlock_.adopt(run_.context(), run_.plan.claims)) return result;
     }
   }
 

@@ -93,6 +93,12 @@ def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
     assert shells.run(store, f"klock run n -- {DROPPED} klock run n true").status == 0
 
 
+@pytest.mark.parametrize("start", ["timeout 1h", "env --default-signal"])
+def test_a_follow_up_that_joins_although_its_tokens_are_unset_says_so(store, start):
+    done = shells.run(store, f"klock run n bash -c '{DROPPED} {start} klock run n touch go & {UNTIL_GO}; wait'")
+    assert done.status == 0 and "KLOCK_HELD is unset, but this run joins" in done.err
+
+
 @pytest.mark.parametrize("start, status", [("setsid -f", "75"), ("touch go; setsid -w", "0"), ("sh -c '\"$@\" &' sh", "0")])
 def test_a_daemon_of_a_script_is_a_stranger(store, start, status):
     daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"

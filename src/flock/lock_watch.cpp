@@ -98,8 +98,14 @@ bool LockWatch::is_among_busy_readers() {
          !first_user_->has_ended();
 }
 
+// A keeper that waits for its turn does not listen to closes, for the same reason.
+int LockWatch::fd() const {
+  if (turn_missed_since_ != k_never) return -1;
+  return ignores_closes_ ? hidden_user_fd() : closes_.get();
+}
+
 LockWatch::Seen LockWatch::check_if_due() {
-  const bool has_close = was_closed();
+  const bool has_close = was_closed() && turn_missed_since_ == k_never;
   const bool is_of_other = has_close && has_known_user();
   ignores_closes_ = is_of_other && is_among_busy_readers();
   // The kernel reports a close just before the lock ends, so after a close the pauses start short again. An
@@ -122,11 +128,12 @@ void LockWatch::open_probe() {
 // Beside other readers, only /proc/locks shows the end of our lock, and each reading holds up every file lock
 // of the host. If the readers end together, the file is free before most of their keepers have had a turn.
 std::optional<LockWatch::Seen> LockWatch::check_in_turn() {
+  const Instant missed_since = std::exchange(turn_missed_since_, k_never);
   if (!lock_.shared || !trusts_list_ || has_known_user()) return check();
   const Fd turn = bind_abstract("klock-lock-list/" + std::to_string(geteuid()), SOCK_STREAM);
   const bool is_taken = !turn && errno == EADDRINUSE;
   const Instant now = BootClock::now();
-  turn_missed_since_ = is_taken ? std::min(turn_missed_since_, now) : k_never;
+  if (is_taken) turn_missed_since_ = std::min(missed_since, now);
   if (!is_taken || now >= turn_missed_since_ + k_longest_wait_for_list) return check();
   open_probe();
   if (probe_->is_locked(true) != false) return std::nullopt;

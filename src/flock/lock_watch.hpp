@@ -38,7 +38,7 @@ class LockWatch {
             const TiedHold& hold, std::optional<LockProbe> early_probe);
 
   // Call check_if_due() when fd() is readable, or when the time next_check() has come.
-  int fd() const { return ignores_closes_ ? hidden_user_fd() : closes_.get(); }
+  int fd() const;  // may be -1
   Instant next_check() const { return next_check_; }
 
   // Calls check_in_turn() if a descriptor of the file was closed or next_check() has come. Without an answer,

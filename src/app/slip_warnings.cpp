@@ -292,6 +292,11 @@ void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, c
   const Capabilities& store = context.store->capabilities();
   if (store.host_only && request.key->starts_with('/'))
     warn_of_lock_file(*request.key, is_maintenance, context);
+  else if (!context.settings.url_text.given() && request.key->find(':') != std::string::npos)
+    context.say.tell(
+        about(request.name,
+              "warning: --key looks like a key in Redis, but no URL is set, so the store is this host",
+              context.store->describe(), "set a URL, or url = \"local:\""));
   if (store.has_advisory_locks && to_number<std::int64_t>(*request.key))
     context.say.tell(about(request.name, "warning: --key does not exclude the advisory lock of that number",
                            context.store->describe(), "let the other program use klock too"));

@@ -484,6 +484,12 @@ def test_a_password_without_a_url_gets_a_warning(make_klock, tmp_path):
     assert klock.run("run", "--url", "local:", tmp_path.name, "true", env=env).err == ""
 
 
+def test_a_redis_key_without_a_url_gets_a_warning(make_klock, tmp_path):
+    klock, words = make_klock(), ["--key", f"lock:{tmp_path.name}", "n", "true"]
+    assert "no URL is set" in klock.run("run", *words).err
+    assert klock.run("run", "--url", "local:", *words).err == ""
+
+
 def test_a_key_in_place_of_its_path_is_not_printed(on_redis):
     done = on_redis.run("run", "-v", "n", "true", env={"KLOCK_TLS_CERT": "c", "KLOCK_TLS_KEY": "-----BEGIN PRIVATE KEY-----\nsecret"})
     assert done.status == 78 and "KLOCK_TLS_KEY" in done.err and "secret" not in done.err

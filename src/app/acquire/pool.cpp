@@ -166,6 +166,7 @@ class Pool::Waiter final : public Acquisition {
   End ask_trial(bool enqueue) {
     End end = ask(*trial_, enqueue);
     if (!end || *end) return end;
+    if (!is_blind_) snatched_.insert(trial_->item);
     if (enqueue)
       trial_->acquisition->cancel({EventKind::gave_up, "another run was faster"},
                                   BootClock::now() + request_time_);
@@ -303,13 +304,20 @@ class Pool::Waiter final : public Acquisition {
   }
 
   // Chooses the queues to join, or moves one place. Items that have waiters come first, because polling would
-  // never find them free. Without queues one place is enough, to show the wait in the log.
+  // never find them free. So do items that a rival has snatched, or a crowd would go on racing for them.
+  // Without queues one place is enough, to show the wait in the log.
   void choose_places() {
     const std::size_t most = has_queues() ? k_most_places : 1;
-    for (const bool with_waiters : {true, false})
-      for (std::size_t item = 0; item < pool_.items_.size() && places_.size() < most; ++item)
-        if (pool_.states_[item].waiters.empty() != with_waiters && !has_place(item))
-          places_.push_back(place_at(item));
+    std::vector<std::size_t> items(pool_.items_.size());
+    std::iota(items.begin(), items.end(), 0);
+    const auto calm = std::ranges::stable_partition(items, [this](std::size_t item) {
+                        return !pool_.states_[item].waiters.empty() || snatched_.contains(item);
+                      }).begin();
+    // A crowd has to spread over all those queues.
+    if (const auto contested = static_cast<std::size_t>(calm - items.begin()); contested > k_most_places)
+      std::rotate(items.begin(), items.begin() + static_cast<std::ptrdiff_t>(random_below(contested)), calm);
+    for (const std::size_t item : items)
+      if (places_.size() < most && !has_place(item)) places_.push_back(place_at(item));
     Place& stalled = *std::ranges::min_element(places_, {}, &Place::moved_at);
     if (!has_queues() || !missed_ || !has_polled_all_ || BootClock::now() < stalled.moved_at + patience_)
       return;
@@ -339,8 +347,9 @@ class Pool::Waiter final : public Acquisition {
   Claim claim_;
   Duration request_time_{};  // these two are those of the current attempt
   Interrupt interrupt_;
-  std::vector<Place> places_;   // the items in whose queues we wait
-  std::optional<Place> trial_;  // an item that we try without joining its queue
+  std::vector<Place> places_;       // the items in whose queues we wait
+  std::optional<Place> trial_;      // an item that we try without joining its queue
+  std::set<std::size_t> snatched_;  // the items that looked free, but whose trial has failed
   std::unique_ptr<Acquisition> winner_;
   std::optional<std::size_t> missed_;  // an item that has changed hands while we were not in its queue
   std::map<std::size_t, Instant> open_since_;  // the items that each poll since then has found open

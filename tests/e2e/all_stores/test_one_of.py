@@ -303,3 +303,18 @@ def test_a_frozen_waiter_does_not_keep_an_item_of_a_large_pool_from_its_waiters(
     let_go(holders[4])
     assert item_of(run) == "4"
     frozen.send(signal.SIGKILL)
+
+
+@on("local", "redis")
+def test_a_crowd_spreads_over_the_queues_of_all_items(anywhere):
+    for item in range(8):
+        anywhere.hold(f"gpu:{item}")
+        anywhere.queue(f"gpu:{item}", 1)
+    for _ in range(10):
+        start(anywhere, "0-7")
+
+    def places(items):
+        return sum(anywhere.waiters(f"gpu:{item}") - 1 for item in items)
+
+    wait_until(lambda: places(range(8)) == 40, timeout=20, what="each run is in four queues")
+    assert places(range(4, 8)) > 0

@@ -60,10 +60,11 @@ struct EvictionResult {
   Status woken = {};
 };
 
-// How much of a queue a store reads. `brief` tells whether anybody waits, and whether anybody waits for an
-// exclusive hold: only Waiter::mode is sure to be set, and the list may end at the first exclusive waiter.
+// How much of a queue a store reads. With `brief`, only Waiter::mode is sure to be set, and the list may end
+// at the first exclusive waiter, or after k_brief_queue places.
 // The local store then also leaves out joined runs of other users, and programs that lock its files.
 enum class QueueDetail { full, brief };
+inline constexpr std::size_t k_brief_queue = 16;
 
 // One thread at a time may use a store. Its acquisitions and holds are independent of each other, and may
 // outlive it.

@@ -104,6 +104,14 @@ TEST_P(ModeConformance, ABriefStateShowsTheQueueUpToItsFirstWriter) {
   EXPECT_EQ(state.waiters[1].mode, Mode::exclusive);
 }
 
+TEST_P(ModeConformance, ABriefStateShowsTheFrontOfALongQueue) {
+  auto holder = held(claim_of("n"));
+  std::vector<decltype(queued(reader()))> waiters;
+  while (waiters.size() <= k_brief_queue) waiters.push_back(queued(reader()));
+  EXPECT_GE(store_->inspect_each({claim_of("n").lock}, soon(), {}).value().at(0).waiters.size(),
+            k_brief_queue);
+}
+
 TEST_P(ModeConformance, ReadersInARowAreServedTogether) {
   auto writer = held(claim_of("n"));
   auto first = queued(reader());

@@ -116,10 +116,13 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
   state.holders = {*busy.holder};
   if (busy.holder->shares) {
     state.mode = Mode::shared;
-    if (std::exchange(inspected_, claim.lock.key) != claim.lock.key)
-      if (auto all = inspect_with_legacy(*context.store, claim.lock, BootClock::now() + k_inspection_time,
-                                         interrupt_))
+    if (std::exchange(inspected_, claim.lock.key) != claim.lock.key) {
+      const Instant deadline = BootClock::now() + k_inspection_time;
+      // The queue may be long, and matters only if one of our callers is a holder.
+      if (busy.ahead > k_brief_queue && is_held_by_strangers(context, claim.lock, deadline)) return false;
+      if (auto all = inspect_with_legacy(*context.store, claim.lock, deadline, interrupt_))
         state = std::move(all->back());
+    }
   }
   if (can_join(context, state))
     finding_ = Finding::joinable;
@@ -131,6 +134,12 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
 bool SelfDeadlockCheck::is_in_the_way(const Context& context, const LockState& state) {
   if (count_own(context, state) > 0) finding_ = Finding::in_the_way;
   return finding_ != Finding::nothing;
+}
+
+bool SelfDeadlockCheck::is_held_by_strangers(const Context& context, const LockName& lock, Instant deadline) {
+  if (!lock.legacy_key.empty()) return false;
+  const auto states = context.store->inspect_each({lock}, deadline, interrupt_);
+  return states && !can_join(context, states->front()) && count_own(context, states->front()) == 0;
 }
 
 bool SelfDeadlockCheck::can_join(const Context& context, const LockState& state) {

@@ -42,6 +42,7 @@ class SelfDeadlockCheck {
 
  private:
   const std::vector<ProcessFacts>& ancestors();
+  bool is_held_by_strangers(const Context& context, const LockName& lock, Instant deadline);
   bool can_join(const Context& context, const LockState& state);
   std::size_t count_own(const Context& context, const LockState& state);
   bool is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell);

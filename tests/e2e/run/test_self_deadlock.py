@@ -50,6 +50,14 @@ def test_a_reader_does_not_queue_behind_a_writer_who_waits_for_its_caller(store,
     assert (outer.wait(), writer.wait()) == (status, 0)
 
 
+@pytest.mark.parametrize("inner, status", [("run --slots 1 n true", 0), ("acquire --slots 1 n", 75)])
+def test_the_caller_is_found_from_the_end_of_a_long_queue(store, inner, status):
+    outer = store.hold("n", "--slots", "1", command=f"{UNTIL_GO}; {CLEAN} {store.path} {inner}; exit $?")
+    waiters = store.queue("n", 20, options=["--slots", "1"])
+    store.let("go")
+    assert (outer.wait(), {waiter.wait() for waiter in waiters}) == (status, {0})
+
+
 def test_the_slot_of_a_stranger_is_waited_for(store):
     stranger = store.hold("n", "--slots", "2")
     script = shells.start(store, "for i in 1 2 3; do klock acquire --slots 2 n >/dev/null; echo $?; done")

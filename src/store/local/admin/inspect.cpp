@@ -80,7 +80,9 @@ Result<LockState> inspect_file(const LockFile& file, LockName lock, QueueDetail 
         waiter.waiting = std::chrono::duration_cast<Milliseconds>(now - Duration(wait->since_ns));
     }
     state.waiters.push_back(std::move(waiter));
-    if (detail == QueueDetail::brief && state.waiters.back().mode == Mode::exclusive) break;
+    const bool is_enough =
+        state.waiters.back().mode == Mode::exclusive || state.waiters.size() == k_brief_queue;
+    if (detail == QueueDetail::brief && is_enough) break;
   }
   return state;
 }

@@ -49,6 +49,11 @@ bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
   return status.find("\nState:\tT") != std::string::npos;
 }
 
+bool may_still_answer(const WaitRecord& wait, const std::string& origin) {
+  const Instant due = Instant(Duration(wait.offered_ns)) + k_near_slice;
+  return (wait.offered_ns == 0 || BootClock::now() < due) && !is_known_to_be_stopped(wait, origin);
+}
+
 Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant now,
                   const std::string& origin) {
   Offers offers{.since = now};

@@ -36,6 +36,10 @@ Duration far_slice(std::size_t tickets_ahead);
 // Whether /proc shows that a signal has stopped the waiter. False for a waiter in another pid namespace.
 bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin);
 
+// Whether the waiter is not stopped, and has most of its timeout left. If so, and if it is the first waiter,
+// offer_lock() makes no offer to the others.
+bool may_still_answer(const WaitRecord& wait, const std::string& origin);
+
 struct Offers {
   Instant since;            // when the first waiter got its offer; all timeouts count from here
   Instant answers_due{};    // until this time a running waiter may still clear its offer

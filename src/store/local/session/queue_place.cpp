@@ -29,10 +29,19 @@ Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, c
   }
   if (!local.others_leave_room(cross_user, local.claim.mode)) return false;
   if (local.is_exclusive()) return true;
-  KLOCK_TRY(before, file.tickets_before(ours));
-  for (const Ticket other : before) {
-    const auto wait = read_wait(file, other);
-    if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
+  bool is_first = true;
+  for (Ticket from = 0;;) {
+    KLOCK_TRY(other, file.first_ticket_from(from));
+    if (!other || *other >= ours) break;
+    from = *other + 1;
+    const auto wait = read_wait(file, *other);
+    if (wait && wait->overtaken) continue;
+    // Nobody is overtaken while the first waiter may still answer, so the rest of a long queue can stay
+    // unread.
+    if (std::exchange(is_first, false) && wait && wait->mode != Mode::exclusive &&
+        may_still_answer(*wait, local.claim.who.origin))
+      break;
+    if (wait && wait->mode != Mode::exclusive) continue;
     // The timeout of an exclusive waiter ahead of us runs only while nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
     if (!kind && !kept && !is_reserved_against(file, Mode::exclusive) &&

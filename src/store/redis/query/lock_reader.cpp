@@ -109,6 +109,7 @@ struct LockReader::Reading {
 
   const LockKeys keys;
   const QueueDetail detail;
+  const std::string last_place = detail == QueueDetail::brief ? std::to_string(k_brief_queue - 1) : "-1";
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
@@ -134,7 +135,7 @@ std::vector<LockReader::Reading::Question> LockReader::Reading::questions() cons
           {"STRLEN", keys.key},
           {"PTTL", keys.key},
           {"HGETALL", keys.holders},
-          {"ZRANGE", keys.queue, "0", "-1"},
+          {"ZRANGE", keys.queue, "0", last_place},
           {"HGETALL", keys.waiters},
           {"ZRANGE", keys.readers, "0", "-1", "WITHSCORES"},
           {"ZRANGE", keys.slots, "0", "-1", "WITHSCORES"},

@@ -64,8 +64,9 @@ def test_a_person_is_told_that_a_full_log_has_dropped_events(on_redis, client, p
             many.xadd("{klock:}:events", event)
         many.execute()
     on_redis.run("run", "n", "true")
-    shown = tty.enter("klock log n")
-    assert "may have dropped older events" in shown and "acquired" in shown and on_redis.run("log", "n").err == ""
+    log = "log --store-timeout 1m n"  # a full log takes long to read beside other tests
+    shown = tty.enter(f"klock {log}")
+    assert "may have dropped older events" in shown and "acquired" in shown and on_redis.run(*log.split()).err == ""
 
 
 def test_a_shell_is_not_advised_to_force_its_own_hold(on_local, prompt):

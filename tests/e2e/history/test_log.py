@@ -101,7 +101,7 @@ def test_waiting_and_what_came_of_it(store):
     assert waits["id"] == second["id"] != first["id"] and second["waited_ms"] > 0
 
 
-@pytest.mark.parametrize("options", [("-n",), ("-w", "0.2"), ("--max-waiters", "0")])
+@pytest.mark.parametrize("options", [("-n",), ("-w", str(0.5 * SLOW)), ("--max-waiters", "0")])
 def test_timed_out(store, options):
     store.hold("n")
     assert store.run("run", *options, "n", "--", "true").status == 75
@@ -509,8 +509,9 @@ def test_a_full_log_says_that_it_may_not_reach_back_far_enough(on_redis, client)
         for _ in range(10_000):
             many.xadd("{klock:}:events", event)
         many.execute()
-    assert "may have dropped events" in on_redis.run("log", "--since", "1h", "other").err
-    assert "may have dropped older events" in on_redis.run("log", "never").err
+    log = ["log", "--store-timeout", "1m"]  # a full log takes long to read beside other tests
+    assert "may have dropped events" in on_redis.run(*log, "--since", "1h", "other").err
+    assert "may have dropped older events" in on_redis.run(*log, "never").err
 
 
 def test_follow_says_when_it_has_fallen_behind_a_whole_log(on_redis, client):

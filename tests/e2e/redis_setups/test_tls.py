@@ -96,7 +96,7 @@ def test_a_server_that_comes_back(make_klock, make_redis, authority):
     klock = with_tls(make_klock(server.tls_url), authority)
     holder = klock.hold("n", "--ttl", "12s", command="until test -e stop; do sleep 0.1; done")
     server.restart()
-    holds_for(lambda: holder.status is None, 1)
+    assert holds_for(lambda: holder.status is None, 1)
     klock.let("stop")
     assert holder.wait() == 0 and klock.is_free("n")
 
@@ -108,10 +108,10 @@ def test_a_server_that_is_frozen_for_a_while(on_tls, server):
     assert done.status == 69 and done.seconds < 1 + SLOW
     assert "in the TLS handshake" in done.err
     waiting = on_tls.start("run", "--store-timeout", "1h", "other", "--", "true")
-    holds_for(lambda: waiting.status is None, 0.5)
+    assert holds_for(lambda: waiting.status is None, 0.5)
     waiting.send(signal.SIGTERM)
     assert waiting.wait(5) == 143, "a handshake can be interrupted"
-    holds_for(lambda: holder.status is None, 1)
+    assert holds_for(lambda: holder.status is None, 1)
     server.thaw()
     on_tls.let("stop")
     assert holder.wait() == 0
@@ -126,7 +126,7 @@ def test_a_lost_reply_and_a_broken_connection(make_klock, server, authority):
         holder = klock.hold("n", "--ttl", "6s", command="until test -e stop; do sleep 0.1; done")
         proxy.lose_reply()
         wait_until(lambda: proxy.lost, timeout=10, what="a renewal without an answer")
-        holds_for(lambda: holder.status is None, 1)
+        assert holds_for(lambda: holder.status is None, 1)
         klock.let("stop")
         assert holder.wait() == 0 and klock.is_free("n")
 
@@ -145,11 +145,11 @@ def test_a_keeper_goes_on_with_the_connection(make_klock, make_redis, authority)
         shutil.copy(file, klock.directory)
     klock = with_tls(klock, authority, ("client.crt", "client.key"))
     klock.env["KLOCK_TLS_CA"] = "ca.crt"
-    script = shells.hold(klock, "n --ttl 1s")
-    holds_for(lambda: klock.state("n")["state"] == "held" and script.status is None, 3)
+    script = shells.hold(klock, f"n --ttl {1.5 * SLOW}")
+    assert holds_for(lambda: klock.state("n")["state"] == "held" and script.status is None, 2 * SLOW)
     for kind in ("normal", "pubsub"):
         server.client().client_kill_filter(_type=kind, skipme=True)
-    holds_for(lambda: klock.state("n")["state"] == "held" and script.status is None, 2)
+    assert holds_for(lambda: klock.state("n")["state"] == "held" and script.status is None, 2 * SLOW)
     assert shells.finish(script) == 0
     wait_until(lambda: klock.is_free("n"), what="released")
 

@@ -65,7 +65,7 @@ def test_a_lock_granted_to_the_last_attempt_is_not_left_behind(make_klock, redis
     client.set("klock:n", "other")
     with Proxy(redis, 0.3) as proxy:
         klock = make_klock(proxy.url)
-        waiter = klock.start("run", "-w", "1ms", "--ttl", "10m", "n", "echo", "ran")
+        waiter = klock.start("run", "-w", "1ms", "--ttl", "10m", "--store-timeout", "30s", "n", "echo", "ran")
         wait_until(lambda: client.exists("{klock:n}:queue") or waiter.status is not None, what="queued")
         client.delete("klock:n")
         assert (waiter.wait(), waiter.out) in ((0, "ran\n"), (75, ""))

@@ -11,7 +11,7 @@ import sys
 import pytest
 from support import shells
 from support.mounts import need_mount_namespace
-from support.proc import KERNEL, SLOW, alive, holds_for, memory_of, wait_until
+from support.proc import KERNEL, SLOW, alive, guard_of, holds_for, memory_of, wait_until
 
 ACQUIRE = 'lock=$(klock acquire {} n) && eval "$lock" || exit'
 ACQUIRE_IN_FISH = "klock acquire --shell fish {} n | source; or exit"
@@ -81,9 +81,10 @@ def test_everything_is_dead_before_a_lease_ends_that_cannot_be_renewed(on_redis,
     script = start(on_redis, f"{trap}; " + write_step(on_redis, first="trap '' TERM"), f"--ttl {2 * SLOW}")
     step = pid_in(on_redis, "step.pid")
     keeper = shells.keeper(on_redis)
+    ours = {keeper, guard_of(keeper)}
     client.execute_command("CLIENT", "PAUSE", 60_000, "WRITE")
     wait_until(lambda: client.pttl("klock:n") < 0, what="the lease has ended")
-    assert not alive(step) and [p.pid for p in on_redis.leftovers()] in ([], [keeper])
+    assert not alive(step) and {p.pid for p in on_redis.leftovers()} <= ours
     client.execute_command("CLIENT", "UNPAUSE")
     assert "with --ttl 2m" in script.err
 

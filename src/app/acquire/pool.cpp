@@ -310,9 +310,9 @@ class Pool::Waiter final : public Acquisition {
     const std::size_t most = has_queues() ? k_most_places : 1;
     std::vector<std::size_t> items(pool_.items_.size());
     std::iota(items.begin(), items.end(), 0);
-    const auto calm = std::ranges::stable_partition(items, [this](std::size_t item) {
-                        return !pool_.states_[item].waiters.empty() || snatched_.contains(item);
-                      }).begin();
+    const auto calm = std::stable_partition(items.begin(), items.end(), [this](std::size_t item) {
+      return !pool_.states_[item].waiters.empty() || snatched_.contains(item);
+    });
     // A crowd has to spread over all those queues.
     if (const auto contested = static_cast<std::size_t>(calm - items.begin()); contested > k_most_places)
       std::rotate(items.begin(), items.begin() + static_cast<std::ptrdiff_t>(random_below(contested)), calm);

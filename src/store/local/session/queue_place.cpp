@@ -14,21 +14,10 @@
 namespace klock {
 namespace {
 
-// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter can be in our
-// way.
-Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, const LockFile& file,
-                           Ticket ours) {
-  KLOCK_TRY(kind, file.hold_kind());
-  if (kind && (kind == ByteLock::exclusive || local.is_exclusive())) return false;
-  if (is_reserved_against(file, local.claim.mode)) return false;
-  KLOCK_TRY(joined, local.is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
-  if (joined) return false;
-  if (local.claim.mode == Mode::slots) {
-    KLOCK_TRY(room, has_free_slot(file, local.claim.slots));
-    if (!room) return false;
-  }
-  if (!local.others_leave_room(cross_user, local.claim.mode)) return false;
-  if (local.is_exclusive()) return true;
+// Whether a reader or slot claim has to stay behind an exclusive waiter. `is_held` tells whether a process
+// holds the lock.
+Result<bool> is_behind_writer(const LocalClaim& local, CrossUserLock& cross_user, const LockFile& file,
+                              Ticket ours, bool is_held) {
   bool is_first = true;
   for (Ticket from = 0;;) {
     KLOCK_TRY(other, file.first_ticket_from(from));
@@ -44,13 +33,32 @@ Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, c
     if (wait && wait->mode != Mode::exclusive) continue;
     // The timeout of an exclusive waiter ahead of us runs only while nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
-    if (!kind && !kept && !is_reserved_against(file, Mode::exclusive) &&
+    if (!is_held && !kept && !is_reserved_against(file, Mode::exclusive) &&
         local.others_leave_room(cross_user, Mode::exclusive))
       break;
     // While the lock is taken, that waiter sleeps, so only /proc can tell whether it is frozen.
-    if (!wait || !is_known_to_be_stopped(*wait, local.claim.who.origin)) return false;
+    if (!wait || !is_known_to_be_stopped(*wait, local.claim.who.origin)) return true;
   }
-  return true;
+  return false;
+}
+
+// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter can be in our
+// way.
+Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, const LockFile& file,
+                           Ticket ours) {
+  KLOCK_TRY(kind, file.hold_kind());
+  if (kind && (kind == ByteLock::exclusive || local.is_exclusive())) return false;
+  if (is_reserved_against(file, local.claim.mode)) return false;
+  KLOCK_TRY(joined, local.is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
+  if (joined) return false;
+  if (local.claim.mode == Mode::slots) {
+    KLOCK_TRY(room, has_free_slot(file, local.claim.slots));
+    if (!room) return false;
+  }
+  if (!local.others_leave_room(cross_user, local.claim.mode)) return false;
+  if (local.is_exclusive()) return true;
+  KLOCK_TRY(behind, is_behind_writer(local, cross_user, file, ours, kind.has_value()));
+  return !behind;
 }
 
 }  // namespace

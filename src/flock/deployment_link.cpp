@@ -17,6 +17,10 @@ namespace {
 
 constexpr std::size_t k_shortest_commit_id = 7;
 constexpr std::array k_link_names{"current", "latest", "live"};
+constexpr std::array k_release_patterns{
+    "*[0-9].[0-9]*", "v[0-9]*",      "r[0-9][0-9]*", "20[2-9][0-9]?[0-9]*",
+    "build[-_]*",    "release[-_]*", "builds",       "releases",
+    "versions",      "blue",         "green"};
 
 // Whether `link` is a symbolic link to a directory above `real`, but below the link's own directory.
 bool leads_down_to(const std::string& link, const std::string& real) {
@@ -42,10 +46,11 @@ bool has_link_beside(const std::string& real) {
 
 // A disk such as `nvme0n1` or `12` has a number too, but keeps it.
 bool is_release_name(const std::string& name) {
-  const bool is_commit_or_date =
+  const bool is_commit =
       name.size() >= k_shortest_commit_id && name.find_first_not_of("0123456789abcdef") == name.npos;
-  return is_commit_or_date || fnmatch("*[0-9].[0-9]*", name.c_str(), 0) == 0 || name == "releases" ||
-         name == "blue" || name == "green";
+  return is_commit || std::ranges::any_of(k_release_patterns, [&](const char* pattern) {
+           return fnmatch(pattern, name.c_str(), 0) == 0;
+         });
 }
 
 // After `cd /srv/app/current`, only the shell's PWD still has the link.

@@ -584,6 +584,7 @@ def test_a_lock_file_in_the_current_release_gets_a_warning(on_redis, path, warns
 @pytest.mark.parametrize("line", ["klock flock LINK/f true", "cd LINK; klock flock f true", "ln -s LINK/f g; klock flock g true"])
 @pytest.mark.parametrize("link, target, warns", [
     ("current", "any", True), ("latest", "build-482", True), ("live", "releases/42", True), ("repo", ".worktrees/3f9a01c", True), ("www", "blue", True),
+    ("shop", "v41", True), ("shop", "2026-12-30_1010", True), ("shop", "build-416", True), ("shop", "builds/416", True),
     ("tomcat", "apache-tomcat-9.0.80", True), ("data", "disks/nvme0n1", False)])
 def test_a_link_that_leads_into_a_release_gets_a_warning(on_redis, line, link, target, warns):
     done = shells.run(on_redis, f"mkdir -p {target}; ln -s {target} {link}; " + line.replace("LINK", link))

@@ -124,9 +124,9 @@ std::optional<Warning> LockedFile::take_warning() {
   if (is_host_only_ || has_told_new_name_) return std::nullopt;
   const std::string now = watch_.path_at_user();
   const std::string& before = watch_.file().path();
-  const bool is_lock_file = now.starts_with("/run/") || now.ends_with(".lock") || now.ends_with(".pid");
-  if (!is_lock_file || now == before || !before.starts_with(now) || !watch_.has_known_user())
-    return std::nullopt;
+  const bool is_lock_file = now.ends_with(".lock") || now.ends_with(".pid") ||
+                            (now.starts_with("/run/") && before.starts_with(now));
+  if (!is_lock_file || base_name(now) == base_name(before) || !watch_.has_known_user()) return std::nullopt;
   has_told_new_name_ = true;
   return Warning{"warning: the file was renamed to " + now + ", which other hosts can still lock",
                  "lock the file under its final name"};

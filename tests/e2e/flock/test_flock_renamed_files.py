@@ -25,8 +25,9 @@ def test_the_hold_lasts_while_the_worker_of_an_ended_launcher_lives(on_redis):
     wait_until(lambda: not in_store(on_redis), what="released")
 
 
-def test_a_rename_to_the_name_of_a_lock_file_gets_a_warning(on_redis):
-    renames = {7: ("out.tmp", "out"), 8: ("old.lock", "old.lock.1"), 9: ("job.pid.tmp", "job.pid")}
+@pytest.mark.parametrize("first", ["job.pid.tmp", "tmp.Xa3f"])
+def test_a_rename_to_the_name_of_a_lock_file_gets_a_warning(on_redis, first):
+    renames = {7: ("out.tmp", "out"), 8: ("old.lock", "old.lock.1"), 9: (first, "job.pid")}
     script = script_up(on_redis, "".join(f"exec {fd}>{old}; klock flock {fd}; mv {old} {new}; " for fd, (old, new) in renames.items()) + "echo up; cat")
     wait_until(lambda: "job.pid, which other hosts can still lock" in script.err, what="the keeper has warned")
     assert holds_for(lambda: script.err.count("warning") == 1, 0.6) and shells.finish(script) == 0

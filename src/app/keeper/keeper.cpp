@@ -135,10 +135,12 @@ class Keeper {
   // The reader of the inherited standard error must not wait for us longer than for the work. A shell that
   // redirects its standard error for a while keeps the file at another descriptor.
   void let_go_of_stderr() {
+    const int before = stderr_.fd();
     if (const pid_t process = work_.main_process(); process != 0 && process == first_process_)
       stderr_.forget_once_closed_by(process);
     else
       stderr_.forget_unless_used_by(process);
+    if (stderr_.fd() != before) guard_.forget_stderr();
   }
 
   // Blocks until there is something to do. Returns true if SIGTERM has arrived.

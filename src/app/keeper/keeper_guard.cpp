@@ -10,6 +10,7 @@
 
 #include <poll.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -42,6 +43,16 @@ void become_guard(const KeeperGuard::Options& options, std::vector<int> kept) {
   close_all_but(kept);
 }
 
+// Waits until `until` at most, and returns true if the keeper has died. A byte from the keeper is no death;
+// see KeeperGuard::forget_stderr().
+bool hears_of_death(int socket, Instant until, CallerStderr& output) {
+  while (wait_ready(socket, POLLIN, until, {}) != Ready::timeout) {
+    if (char byte = 0; recv(socket, &byte, 1, MSG_DONTWAIT) != 1) return true;
+    output.forget_inherited();
+  }
+  return false;
+}
+
 // SIGCONT does nothing to a keeper that is merely cut off from the store.
 void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared,
                  const KeeperGuard::Options& options) {
@@ -51,8 +62,7 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared,
     return deadline == k_never ? k_never : deadline - ttl + std::max(ttl / 2, k_least_silence);
   };
   int wakes = 0;
-  while (wait_ready(socket, POLLIN, std::max(overdue_at(), BootClock::now() + k_guard_poll), {}) ==
-         Ready::timeout) {
+  while (!hears_of_death(socket, std::max(overdue_at(), BootClock::now() + k_guard_poll), options.output)) {
     const Instant now = BootClock::now();
     wakes = now >= overdue_at() ? wakes + 1 : 0;
     const bool is_deaf =
@@ -149,6 +159,10 @@ void KeeperGuard::extend(Instant deadline) {
 
 void KeeperGuard::note_stop() {
   if (shared_ != nullptr) shared_->is_stopping = true;
+}
+
+void KeeperGuard::forget_stderr() const {
+  if (pid_ > 0) send(socket_.get(), "\n", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 void KeeperGuard::dismiss() {

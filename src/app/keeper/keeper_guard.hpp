@@ -61,6 +61,7 @@ class KeeperGuard {
   // Tells the guard that the keeper is stopping the work. Otherwise the guard kills a keeper that stays
   // frozen, as under a debugger, and stops the work itself.
   void note_stop();
+  void forget_stderr() const;  // tells the guard to close its copy of the inherited standard error
 
   // Readable once the guard has died; -1 if there is no guard.
   int fd() const { return pid_ > 0 ? socket_.get() : -1; }

@@ -67,6 +67,17 @@ def test_the_report_reaches_a_socket_such_as_the_journal(on_local):
 
 
 @pytest.mark.parametrize("how", TAKES)
+def test_the_reader_of_a_socket_gets_its_end_when_the_script_has_closed_it(store, how):
+    ours, theirs = socket.socketpair()
+    with ours:
+        with theirs:
+            script = shells.start(store, TAKES[how].format("") + "; exec 2>/dev/null; cat; :", stderr=theirs)
+        ours.settimeout(5 * SLOW)
+        assert ours.recv(1000) == b"" and script.status is None
+    assert shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("how", TAKES)
 def test_a_frozen_keeper_runs_again_in_time(on_redis, how):
     script, keeper, _ = start(on_redis, how, f"--ttl {6 * SLOW}")
     os.kill(keeper, signal.SIGSTOP)

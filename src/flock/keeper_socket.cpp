@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstddef>
 
 namespace klock {
@@ -65,8 +66,11 @@ KeeperSocket::KeeperSocket(const std::string& name, const FileLock& lock, const 
   if (socket_ && listen(socket_.get(), SOMAXCONN) != 0) socket_.reset();
 }
 
-Fd KeeperSocket::take_question() const {
-  return Fd(accept4(socket_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+Fd KeeperSocket::take_question() {
+  Fd question(accept4(socket_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
+  // If a sandbox denies the call, the socket would stay readable for ever.
+  if (!question && (errno == EPERM || errno == EACCES || errno == ENOSYS)) close();
+  return question;
 }
 
 void KeeperSocket::answer_held(const Fd& question, bool is_sure) {

@@ -29,8 +29,9 @@ class KeeperSocket {
   void close() { socket_.reset(); }
 
   // Accepts a connection, if one is waiting; does not block. Call this before checking the file's lock, so
-  // that the answer is not older than the question.
-  Fd take_question() const;
+  // that the answer is not older than the question. Closes the socket if connections cannot be accepted at
+  // all.
+  Fd take_question();
   // Answers that the file is still locked. `is_sure` is false if the keeper cannot see who has locked it.
   static void answer_held(const Fd& question, bool is_sure);
 

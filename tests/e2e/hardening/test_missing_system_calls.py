@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from support import shells
 from support.flock import await_free, in_store, script_up
-from support.proc import SLOW, alive, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, process, wait_until
 
 ERRORS = ["ENOSYS", "EPERM"]
 OFD = ("F_OFD_GETLK", "F_OFD_SETLKW")
@@ -171,3 +171,12 @@ def test_a_waiter_whose_directory_is_removed_runs_without_readlink(on_redis, den
     wait_until(lambda: on_redis.waiters("d/f") == 1, what="it waits")
     shells.finish(first)
     assert (second.wait(), second.out, second.err) == (0, "ran\n", "")
+
+
+def test_a_keeper_that_may_not_accept_keeps_its_hold_and_rests(on_redis, deny):
+    on_redis.through = [deny("accept4", "EPERM")]
+    script = script_up(on_redis, "exec 9>f; klock flock 9; klock status ./f >/dev/null; echo up; cat")
+    keeper = shells.keeper(on_redis)
+    wait_until(lambda: holds_for(lambda: process(keeper).state == "S", 0.1), what="the keeper sleeps")
+    assert in_store(on_redis) and shells.finish(script) == 0
+    await_free(on_redis)

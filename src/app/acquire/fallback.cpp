@@ -29,6 +29,22 @@ void warn_of_other_file(const Context& context, const Claim& claim, const Busy& 
                          context.store->describe(), "put the file on the shared volume, or use klock run"));
 }
 
+// The store does not know of a job that has fallen back during an outage, and that still runs.
+void warn_of_local_holder(const Context& context, const Claim& claim) {
+  if (context.settings.if_unavailable.value != IfUnavailable::local ||
+      context.store->capabilities().host_only)
+    return;
+  const auto state = open_fallback_store(context, Fallback::local)->inspect(claim.lock, k_never, {});
+  if (!state || state->occupancy != Occupancy::held || state->holders.empty() ||
+      is_among(state->holders, ancestor_tokens()) ||
+      (claim.mode != Mode::exclusive && state->mode != Mode::exclusive))
+    return;
+  context.say.tell(about(claim.lock.as_typed(),
+                         "warning: this runs beside " + describe_process(state->holders.front().who) +
+                             ", which has only the lock of this host",
+                         context.store->describe(), "to rule that out, use --if-unavailable wait"));
+}
+
 }  // namespace
 
 Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
@@ -41,6 +57,7 @@ Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
     use(Fallback::unlocked);
     return acquire();
   }
+  if (acquisition && std::holds_alternative<Lease>(*acquisition)) warn_of_local_holder(context_, first());
   if (!acquisition && fall_back(acquisition.error())) acquisition = acquire();
   if (acquisition && !std::holds_alternative<Lease>(*acquisition)) end("nothing was acquired");
   return acquisition;

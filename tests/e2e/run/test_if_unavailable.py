@@ -448,3 +448,14 @@ def test_the_fallback_of_a_descriptor_does_not_count_for_a_line_without_one(make
     script = shells.run(klock, f"exec 9>f; for line in '{lenient}' 'klock flock' '{lenient}' '{lenient} -s'; do $line -n 9; echo $?; done")
     assert script.out.split() == ["0", "69", "0", "0"] and "another store" not in script.err
     wait_until(lambda: not shells.keepers(klock), what="the keeper has ended")
+
+
+def test_a_job_after_the_outage_warns_of_the_job_that_has_fallen_back(store, down, name):
+    line = ["run", "--if-unavailable", "local", name]
+    first = store.start(*line, "-c", f"echo up; {UNTIL_LET}")
+    wait_until(lambda: first.out, what="the first job runs")
+    down.start()
+    second = store.run(*line, "true")
+    assert second.status == 0 and f"pid {first.pid}" in second.err and "only the lock of this host" in second.err
+    store.let("go")
+    assert (first.wait(), store.run(*line, "true").err) == (0, "")

@@ -63,20 +63,35 @@ std::string command_text(const RunRequest& request) {
   return request.shell_command.value_or(join(request.command, " "));
 }
 
-// Whether the check of --unless is a `pgrep -f` that finds klock, whose own command line contains the check
-// and the command. A pattern such as `[j]ob` avoids only the check.
+// The words from the pattern on, if `check` is a `pgrep -f` or a `ps aux | grep` of whole command lines.
+std::vector<std::string> search_in_command_lines(const std::string& check) {
+  const std::size_t end = check.find('>');
+  if (check.find_first_of("^$;") != check.npos || check.find("&&") != check.npos ||
+      check.find("||") != check.npos || check.find('|', end) != check.npos)
+    return {};
+  const std::vector<std::string> commands = split_at(check.substr(0, end), '|');
+  if (commands.empty() || commands.size() > 2) return {};
+  std::vector<std::string> words = split_at(commands.back(), ' ');
+  if (words.size() < 2) return {};
+  const std::string lister = join(split_at(commands.front(), ' '), " ");
+  const bool is_grep = words[0] == "grep" && has_item("ps ax, ps aux, ps auxww, ps -ef, ps -eo args", lister);
+  const bool is_pgrep = commands.size() == 1 && words[0] == "pgrep";
+  const bool has_option = has_item(is_grep ? "-q" : "-f, -af, -fa, -fl, --full", words[1]);
+  if (!is_grep && !(is_pgrep && has_option)) return {};
+  words.erase(words.begin(), words.begin() + (has_option ? 2 : 1));
+  return words;
+}
+
+// Whether the check of --unless finds klock, whose own command line contains the check and the command. A
+// pattern such as `[j]ob` avoids only the check.
 bool check_finds_klock(const RunRequest& request) {
-  const std::string check = request.unless.value_or("");
-  const std::vector<std::string> words = split_at(check.substr(0, check.find('>')), ' ');
-  if (words.size() < 3 || words[0] != "pgrep" || !has_item("-f, -af, -fa, -fl, --full", words[1]) ||
-      words[2].starts_with('-') || check.find_first_of("^$|;") != check.npos ||
-      check.find("&&") != check.npos)
-    return false;
-  std::string pattern = words[2];
+  const std::vector<std::string> words = search_in_command_lines(request.unless.value_or(""));
+  if (words.empty() || words[0].starts_with('-')) return false;
+  std::string pattern = words[0];
   if (pattern.find('[') == pattern.npos) return true;
   std::erase_if(pattern,
                 [](char one) { return std::string_view("[]'\"").find(one) != std::string_view::npos; });
-  return words.size() == 3 && command_text(request).find(pattern) != check.npos;
+  return words.size() == 1 && command_text(request).find(pattern) != pattern.npos;
 }
 
 // Whether a process other than our callers has a flock(2) lock on the file.
@@ -179,7 +194,7 @@ bool is_used_below_run(const std::string& path, const Context& context) {
 
 // Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.
 bool lacks_last_part(const std::string& name) {
-  const std::size_t at = name.find_last_of("-:");
+  const std::size_t at = name.find_last_of("-:_");
   return at != name.npos && at > 1 && std::isalnum(static_cast<unsigned char>(name[at - 1])) != 0 &&
          (at + 1 == name.size() || is_word_for_nothing(name.substr(at + 1)));
 }
@@ -233,8 +248,8 @@ void warn_of_slips_in_commands(const RunRequest& request, const Context& context
     warn("an operand is an empty variable, so the check of --unless always succeeds",
          "set and export the variable");
   if (check_finds_klock(request))
-    warn("pgrep -f also finds klock's own command line, so the check of --unless always succeeds",
-         "use pgrep -x, or begin the pattern with ^");
+    warn("the check of --unless also finds klock's own command line, and so always succeeds",
+         "use pgrep -x, or pgrep -f with a pattern that begins with ^");
 }
 
 }  // namespace

@@ -110,7 +110,7 @@ bool begins_the_command(const ParsedWords& words) {
   if (name.starts_with("./")) return is_script(name);
   if (has_item("nice, ionice, nohup, setsid, chronic", without_bin_directory(name)))
     return !words.has_option_after_operand;
-  return has_item("sync, test", words.command.front()) && is_in_path(name);
+  return has_item("sync, test", words.command.front()) && (is_in_path(name) || is_script(name));
 }
 
 // Whether the line is like `bash -c STRING`, where our own -c has taken the option of the program, so that

@@ -124,14 +124,29 @@ void warn_of_months(const RawValues& values, Settings& settings) {
   }
 }
 
-// The lease of `SET ... PX 30000` is in milliseconds. Whole hours are meant as they stand.
+// The lease of `SET ... PX 30000` is in milliseconds, and so are the timeouts of most clients. Whole hours
+// are meant as they stand.
 void warn_of_milliseconds(const RawValues& values, Settings& settings) {
-  const auto ttl = values.find("ttl");
-  if (ttl == values.end()) return;
-  const std::string& text = ttl->second.value;
-  if (const auto number = to_number<unsigned>(text).value_or(0); number % 5000 == 0 && number % 3600 != 0)
-    settings.warnings.push_back("warning: " + settings.ttl.source() + ": " + text +
-                                " is taken as seconds; write " + text + "ms or " + text + "s");
+  const auto check = [&](const char* name, const Setting<Duration>& setting, unsigned round) {
+    const auto given = values.find(name);
+    if (given == values.end()) return;
+    const std::string& text = given->second.value;
+    if (const auto number = to_number<unsigned>(text).value_or(0); number % round == 0 && number % 3600 != 0)
+      settings.warnings.push_back("warning: " + setting.source() + ": " + text +
+                                  " is taken as seconds; write " + text + "ms or " + text + "s");
+  };
+  check("ttl", settings.ttl, 5000);
+  check("store-timeout", settings.store_timeout, 500);
+}
+
+// The samples for services name this directory, but its files are no lock files.
+void warn_of_cross_user_directory(Settings& settings) {
+  const std::string& url = settings.url_text.value;
+  if (!has_lease(settings) && (url.ends_with("/lock/klock.all") || url.ends_with("/lock/klock.all/")))
+    settings.warnings.push_back(
+        "warning: " + settings.url_text.source() +
+        ": this directory belongs to the default store, but does not exclude its jobs; "
+        "write local: without a directory");
 }
 
 // These settings mean nothing without a server.
@@ -226,6 +241,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
                                 settings.prefix.value + "' seems to lack a part; is a variable empty?");
   warn_of_months(values, settings);
   warn_of_milliseconds(values, settings);
+  warn_of_cross_user_directory(settings);
   warn_of_default_database(settings);
   if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))
     settings.warnings.emplace_back("warning: --config names an empty pipe; has its writer failed?");

@@ -181,7 +181,8 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--audit-file", "audit\r"], "carriage return"), (["--once", "null"], "lack a value"), (["--once", "report-"], "lack a value"),
     (["--max-hold", "0600"], "taken as seconds"), (["--wait", "20270101"], "taken as seconds"),
     (["--ttl", "30000"], "write 30000ms"), (["--prefix", ":"], "lack a part"), (["--once", "2026-12-invoices"], "--once-ttl 31d"),
-    (["--once", "2026-12-31", "--once-ttl", "1m"], "stands for minutes"),
+    (["--once", "2026-12-31", "--once-ttl", "1m"], "stands for minutes"), (["--store-timeout", "2000"], "write 2000ms"),
+    (["--once", "122026"], "--once-ttl 31d"), (["--once", "2026M12"], "--once-ttl 31d"), (["--once", "FY26"], "--once-ttl 365d"),
     (["--one-of", "4"], "not as a count"), (["--one-of", "-n"], "looks like an option"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
@@ -199,6 +200,7 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
     ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
     ("db\u2011backup true", "typographic dash"), ("backup- true", "lack a part"), ("deploy:null true", "lack a part"),
+    ("backup_ true", "lack a part"), ("/bin/true test x", "was taken as the lock's name"),
     (":import true", "lack a part"), ("--key lock: n true", "lack a part"), ("--also account: n true", "lack a part"),
     ("c++- true", ""), ("--ttl 3600 n true", ""), ("--one-of 0-3 n env GPU= true", "single quotes"), ("n env GPU= true", ""),
     ("--one-of 0-3 n true --gpu=$KLOCK_ITEM", "as it stands"), ("n true $KLOCK_ITEM", ""),
@@ -594,6 +596,10 @@ def test_a_link_that_leads_into_a_release_gets_a_warning(on_redis, line, link, t
 def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
     done = make_klock(f"local:{tmp_path}/locks?ttl=2m").run("run", "n", "true")
     assert done.status == 0 and "has a parameter in its path" in done.err
+
+
+def test_the_cross_user_directory_as_a_store_gets_a_warning(make_klock):
+    assert "belongs to the default store" in make_klock("local:/run/lock/klock.all/").run("status", "free-name").err
 
 
 def test_a_stray_word_before_the_name_sync_gets_a_warning(on_local):

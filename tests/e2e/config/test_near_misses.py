@@ -60,6 +60,8 @@ def test_a_check_without_operands(on_local, check, warns):
 
 
 @pytest.mark.parametrize("check, finds_klock", [("pgrep -f xID", True), ("pgrep -f '[x]ID'", True), ("pgrep -af yID", True),
+                                                ("ps auxww | grep -q '[x]ID'", True), ("ps auxww | grep '[y]ID'", False),
+                                                ("ps auxww | grep xID | grep -v grep", False),
                                                 ("pgrep -f '[y]ID'", False), ("pgrep -f ^xID", False), ("pgrep -x xID", False)])
 def test_a_check_that_finds_klock_itself(on_local, check, finds_klock):
     word = secrets.token_hex(6)

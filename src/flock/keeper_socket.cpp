@@ -68,8 +68,9 @@ KeeperSocket::KeeperSocket(const std::string& name, const FileLock& lock, const 
 
 Fd KeeperSocket::take_question() {
   Fd question(accept4(socket_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-  // If a sandbox denies the call, the socket would stay readable for ever.
-  if (!question && (errno == EPERM || errno == EACCES || errno == ENOSYS)) close();
+  // If a sandbox denies the call, or our limit of open files is too low, the socket would stay readable for
+  // ever.
+  if (!question && (errno == EPERM || errno == EACCES || errno == ENOSYS || errno == EMFILE)) close();
   return question;
 }
 

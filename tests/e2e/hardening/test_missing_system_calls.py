@@ -173,8 +173,9 @@ def test_a_waiter_whose_directory_is_removed_runs_without_readlink(on_redis, den
     assert (second.wait(), second.out, second.err) == (0, "ran\n", "")
 
 
-def test_a_keeper_that_may_not_accept_keeps_its_hold_and_rests(on_redis, deny):
-    on_redis.through = [deny("accept4", "EPERM")]
+@pytest.mark.parametrize("error", ["EPERM", "EMFILE"])
+def test_a_keeper_that_cannot_accept_keeps_its_hold_and_rests(on_redis, deny, error):
+    on_redis.through = [deny("accept4", error)]
     script = script_up(on_redis, "exec 9>f; klock flock 9; klock status ./f >/dev/null; echo up; cat")
     keeper = shells.keeper(on_redis)
     wait_until(lambda: holds_for(lambda: process(keeper).state == "S", 0.1), what="the keeper sleeps")

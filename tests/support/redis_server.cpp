@@ -113,11 +113,16 @@ bool has_cluster_port() {
   return has;
 }
 
-// One whose bus is above all ports of others. It may be taken itself: then the server gets another one.
+// A port whose bus is above all ports of others. The port itself is in the range for outgoing connections, of
+// which other tests leave thousands in TIME_WAIT. Linux gives those the even ports first.
 std::uint16_t port_below_bus() {
   std::random_device seed;
-  return static_cast<std::uint16_t>(std::uniform_int_distribution<int>(61'000, 65'535)(seed) -
-                                    k_bus_distance);
+  for (int tries = 0; tries < 1000; ++tries) {
+    const int bus = std::uniform_int_distribution<int>(61'000, 65'535)(seed) | 1;
+    if (bound_to(bus) && bound_to(bus - k_bus_distance))
+      return static_cast<std::uint16_t>(bus - k_bus_distance);
+  }
+  throw std::runtime_error("all ports for a Cluster are in use");
 }
 
 }  // namespace

@@ -247,6 +247,16 @@ def test_a_holder_whose_record_is_damaged_is_named_and_removed(host):
     assert done.status == 0 and f"pid {holder.pid}" in done.err and gets(host.root)
 
 
+def test_a_damaged_record_in_a_chosen_directory_is_not_removed_with_it(host):
+    url = ("--url", "local:/var/lib/work/other")
+    other, holder = host.root.hold("n", *url), host.root.hold("n")
+    holder.send(signal.SIGSTOP)
+    for directory in "/run/lock/klock", "/var/lib/work/other":
+        host.path(f"{directory}/klock:n.lock").write_text("damaged")
+    assert host.root.run("force-release", "--yes", "--now", "n").status == 0 and gets(host.root)
+    assert host.root.run("run", "-n", *url, "n", "true").status == 75 and other.status is None
+
+
 def test_frozen_waiters_hold_nobody_up(host):
     holder = host.root.hold("n")
     frozen, behind = host.nobody.queue("n", 2)

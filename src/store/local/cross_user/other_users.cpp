@@ -5,6 +5,7 @@
 #include "proc/file_locks.hpp"
 #include "proc/procfs.hpp"
 #include "store/local/directory/lock_directory.hpp"
+#include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
 
 #include <fcntl.h>
@@ -131,17 +132,24 @@ std::map<std::string, std::size_t> cross_user_locks(const std::string& path) {
   return slots;
 }
 
-std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name) {
+std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name,
+                                     const std::string& cross_user) {
   if (hold.until) return {hold.directory};
   std::set<std::string> found;
   const std::string ending = "/" + file_name;
+  // Only the last part of the path counts, as /proc shows it with its links resolved.
+  const std::string common = "/" + std::string(base_name(cross_user)) + "/";
   for (const pid_t pid : all_processes()) {
     if (user_of(pid) != hold.uid) continue;
+    std::set<std::string> directories;
+    bool takes_part = false;
     any_descriptor(pid, [&](const std::string& link) {
       const std::string target = link_target(link);
-      if (target.ends_with(ending)) found.insert(target.substr(0, target.size() - ending.size()));
+      takes_part |= target.find(common) != target.npos;
+      if (target.ends_with(ending)) directories.insert(target.substr(0, target.size() - ending.size()));
       return false;
     });
+    if (takes_part) found.merge(directories);
   }
   return found;
 }

@@ -40,7 +40,9 @@ void add_holds(LockState& state, const std::vector<PublicHold>& holds);
 std::map<std::string, std::size_t> cross_user_locks(const std::string& path);
 
 // The lock directories that may contain the record of `hold`. The hold's user controls these paths, and only
-// root can see them all. For a hold with a process, this reads all of /proc.
-std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name);
+// root can see them all. For a hold with a process, this reads all of /proc, and leaves out the processes
+// that have no file in the directory `cross_user` open: theirs is another lock of the same name.
+std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name,
+                                     const std::string& cross_user);
 
 }  // namespace klock

@@ -42,10 +42,12 @@ std::string FileReference::current_path() const {
 
 Fd FileReference::open(int flags) const {
   Fd opened(::open(current_path().c_str(), flags));
-  // The name may have passed to another file since current_path() has looked.
+  return is_open_at(opened.get()) ? std::move(opened) : Fd();
+}
+
+bool FileReference::is_open_at(int fd) const {
   struct stat info {};
-  return file_ || (fstat(opened.get(), &info) == 0 && is_same_inode(info, identity_)) ? std::move(opened)
-                                                                                      : Fd();
+  return file_ || (fstat(fd, &info) == 0 && is_same_inode(info, identity_));
 }
 
 bool FileReference::has_lost_name() const {

@@ -21,6 +21,9 @@ class FileReference {
   std::string current_path() const;
   // Opens the file with these flags of open(2). The result is invalid if the file is out of reach.
   Fd open(int flags) const;
+  // Whether `fd`, which was opened by current_path(), is this file. The name may have passed to another file
+  // meanwhile.
+  bool is_open_at(int fd) const;
   // Whether the file's real name is gone, or leads to another file by now. False if that cannot be told.
   bool has_lost_name() const;
   const std::string& path() const { return path_; }  // as given to the constructor

@@ -17,6 +17,10 @@ LockProbe::LockProbe(const std::string& path) {
     if (!file_) file_.reset(open(path.c_str(), access | O_CLOEXEC | O_NONBLOCK));
 }
 
+LockProbe::LockProbe(const FileReference& file) : LockProbe(file.current_path()) {
+  if (!file.is_open_at(file_.get())) file_.reset();
+}
+
 std::optional<bool> LockProbe::is_locked(bool shared_too) const {
   if (::flock(file_.get(), (shared_too ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0)
     return errno == EWOULDBLOCK ? std::optional(true) : std::nullopt;

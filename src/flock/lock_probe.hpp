@@ -2,6 +2,7 @@
 // Asks the kernel whether a file has a flock(2) lock, for when /proc cannot tell.
 #pragma once
 
+#include "flock/file_reference.hpp"
 #include "util/fd.hpp"
 
 #include <optional>
@@ -13,6 +14,7 @@ class LockProbe {
  public:
   // Opens the file anew, if it is a regular file or a directory.
   explicit LockProbe(const std::string& path);
+  explicit LockProbe(const FileReference& file);  // never opens a file that has replaced this one
 
   bool is_possible() const { return bool(file_); }  // false: the file could not be opened
   int fd() const { return file_.get(); }

@@ -122,7 +122,7 @@ LockWatch::Seen LockWatch::check_if_due() {
 
 // The probe stays open between checks, because each close would wake all keepers of the file.
 void LockWatch::open_probe() {
-  if (!probe_ || !probe_->is_possible()) probe_.emplace(file_.current_path());
+  if (!probe_ || !probe_->is_possible()) probe_.emplace(file_);
 }
 
 // Beside other readers, only /proc/locks shows the end of our lock, and each reading holds up every file lock
@@ -160,7 +160,7 @@ LockWatch::Seen LockWatch::check_without_user() {
   if (trusts_list_ && may_find_user_) probe_.reset();
   const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen) return seen;
-  if (!probe_) probe_.emplace(file_.current_path());
+  if (!probe_) probe_.emplace(file_);
   if (tags_show_end()) return Seen::ended;
   if (trusts_list_ && (lock_.shared || !is_locked)) return may_be_in_list(lock_) ? Seen::held : Seen::ended;
   if (is_locked) return seen;
@@ -233,7 +233,7 @@ LockWatch::Seen LockWatch::check_in_proc() {
   if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
     return Seen::ended;
   // The other locks may have ended during the slow reading, which saves the far slower search.
-  if (holders.empty() && trusts_list_ && LockProbe(file_.current_path()).is_locked(lock_.shared) == false)
+  if (holders.empty() && trusts_list_ && LockProbe(file_).is_locked(lock_.shared) == false)
     return Seen::ended;
   // A forking daemon may escape one search, so the second one reads the low descriptors again.
   for (const Descriptors which : {Descriptors::low, Descriptors::all})

@@ -219,7 +219,7 @@ std::vector<pid_t> LockedFile::visible_users() const {
 }
 
 bool LockedFile::has_user() const {
-  if (watch_.hidden_user()) return LockProbe(watch_.file().current_path()).is_locked(true) != false;
+  if (watch_.hidden_user()) return LockProbe(watch_.file()).is_locked(true) != false;
   return watch_.has_known_user() || !watch_.users(Descriptors::low).empty() ||
          !watch_.users(Descriptors::all).empty();
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
 
+#include "app/sudo_warning.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
 #include "proc/mounts.hpp"
@@ -56,6 +57,8 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   KLOCK_TRY(settings, load_settings(flags, subcommand));
   Context context;
   context.say = Messenger(settings.verbosity.value);
+  if (std::string warning = warning_of_sudo(flags, settings); !warning.empty())
+    settings.warnings.push_back(std::move(warning));
   for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);

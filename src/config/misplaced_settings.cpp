@@ -114,18 +114,6 @@ bool is_read(const std::string& path) {
                              [&](const std::string& read) { return is_same_inode(read, path); });
 }
 
-// Whether a line of the file gives the URL of a server, as a key or as a variable.
-bool names_a_server(const std::string& path) {
-  struct stat file {};
-  if (stat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return false;
-  return std::ranges::any_of(split_at(read_small_file(path, k_most_bytes_to_search), '\n'),
-                             [](const std::string& line) {
-                               return (line.starts_with("url") || line.starts_with("KLOCK_URL=") ||
-                                       line.starts_with("export KLOCK_URL=")) &&
-                                      line.find("://") != line.npos;
-                             });
-}
-
 // Such a file may be meant for --config or for a service. But then a job without any URL probably lacks it.
 void add_unread_server(std::vector<std::string>& warnings) {
   std::vector<std::string> paths = {"/etc/default/klock", "/etc/sysconfig/klock"};
@@ -160,6 +148,17 @@ void add_files(const std::string& directory, const std::string& base, std::span<
 }
 
 }  // namespace
+
+bool names_a_server(const std::string& path) {
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0 || !S_ISREG(file.st_mode)) return false;
+  return std::ranges::any_of(split_at(read_small_file(path, k_most_bytes_to_search), '\n'),
+                             [](const std::string& line) {
+                               return (line.starts_with("url") || line.starts_with("KLOCK_URL=") ||
+                                       line.starts_with("export KLOCK_URL=")) &&
+                                      line.find("://") != line.npos;
+                             });
+}
 
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand) {
   std::vector<std::string> warnings;

@@ -16,4 +16,7 @@ namespace klock {
 // whether a few files exist.
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand);
 
+// Whether a line of the file gives the URL of a server, as a key or as a variable. Reads only a regular file.
+bool names_a_server(const std::string& path);
+
 }  // namespace klock

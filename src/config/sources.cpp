@@ -25,7 +25,6 @@ namespace klock {
 namespace {
 
 constexpr const char* k_system_file = "/etc/klock/klock.toml";
-constexpr const char* k_file_in_home = "/.config/klock/klock.toml";
 
 // An empty variable counts as unset, because that is how scripts switch a variable off.
 const char* environment(const char* name) {

@@ -6,6 +6,8 @@
 
 namespace klock {
 
+inline constexpr const char* k_file_in_home = "/.config/klock/klock.toml";
+
 // Returns every value that was given, each from its source of highest priority: `flags`, then the
 // environment, then the files. Errors: usage (--config), config. Blocking: reads files only.
 Result<RawValues> collect_values(const RawValues& flags);

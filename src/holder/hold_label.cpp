@@ -122,6 +122,11 @@ std::string shown_values(pid_t pid, std::string_view variable) {
   return values_in(find_memory_file(pid, k_shown_variables), variable);
 }
 
+std::string value_in_environment(pid_t pid, std::string_view variable) {
+  const std::string value = values_in(in_proc(pid, "environ"), variable);
+  return value.substr(0, value.rfind(' '));
+}
+
 std::string values_among_ancestors(std::string_view variable) {
   std::string values;
   // A guard's environment is that of its klock process, which is the next ancestor. So for a guard, read the

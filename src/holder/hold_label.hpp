@@ -57,6 +57,9 @@ Fd show_variables(const std::vector<std::string>& variables);
 // "" if there are none, or we may not read them.
 std::string shown_values(pid_t pid, std::string_view variable);
 
+// The value with which process `pid` was started; "" if there is none, or we may not read it.
+std::string value_in_environment(pid_t pid, std::string_view variable);
+
 // The values of `variable` that our ancestors have in their environments or have published with
 // show_variables(), as far as we may read them. They are separated by spaces, the outermost ancestor's first.
 std::string values_among_ancestors(std::string_view variable);

@@ -21,6 +21,8 @@ namespace {
 
 // A daily job comes again this soon after its end, if it takes half a day.
 constexpr Duration k_age_of_earlier_day = std::chrono::hours(12);
+// A daily job is skipped at least once within this time.
+constexpr Duration k_last_day_of_mark = std::chrono::hours(36);
 constexpr int k_most_days = 366;
 
 // A key may also be part of a URL, in which %F0 is a byte.
@@ -130,6 +132,14 @@ bool has_minutes_for_months(const std::string& key, const RunRequest& request) {
          ends_in_day_or_week(key);
 }
 
+// Whether the mark is about to end by the default of once-ttl. A key that is still in use then has a longer
+// period, whatever it looks like. The run that has set the mark may have chosen another time.
+bool is_ending_by_default(const Marker& mark, const Setting<Duration>& ttl) {
+  const Duration left = ttl.value - Milliseconds(wall_ms() - mark.since_wall_ms);
+  return !ttl.given() && left < k_last_day_of_mark && mark.expires_in &&
+         *mark.expires_in < k_last_day_of_mark;
+}
+
 }  // namespace
 
 void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {
@@ -178,6 +188,12 @@ void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Co
     warn("never changes");
   else if (has_come_round(mark.key, mark.since_wall_ms))
     warn("has come round again");
+  else if (is_ending_by_default(mark, context.settings.once_ttl))
+    context.say.tell(about(name,
+                           "warning: skipped, but the mark of '" + mark.key + "' ends at " +
+                               local_time(wall_ms() + mark.expires_in.value_or(Milliseconds()).count()) +
+                               ", and a later run will do the work again",
+                           {}, "choose with --once-ttl how long new marks last"));
 }
 
 }  // namespace klock

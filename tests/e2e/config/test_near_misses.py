@@ -49,6 +49,14 @@ def test_a_number_from_the_clock_warns_when_it_comes_round_again(on_local, wrong
     assert (runs[2].out, "has come round again" in runs[2].err) == ("", warns)
 
 
+@pytest.mark.parametrize("first, second, days, warns", [([], [], 29, True), ([], [], 28, False), (["--once-ttl", "90d"], [], 29, False),
+                                                        ([], ["--once-ttl", "30d"], 29, False), (["--once-ttl", "1h"], [], 0, False)])
+def test_a_key_that_outlasts_the_default_mark_gets_a_warning(on_local, wrong_clock, first, second, days, warns):
+    assert on_local.run("run", "--once", "2612", *first, "n", "true").err == ""
+    later = on_local.run("run", "--once", "2612", *second, "n", "echo", "ran", env=wrong_clock(days * 86400))
+    assert (later.status, later.out, "will do the work again" in later.err, bool(later.err)) == (0, "", warns, warns)
+
+
 def test_the_mark_of_a_week_that_is_too_short(on_local):
     assert "give --once-ttl 7d" in on_local.run("run", "--once", "2026-W53", "--once-ttl", "3m", "n", "true").err
 

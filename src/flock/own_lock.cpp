@@ -4,26 +4,21 @@
 #include "flock/lock_watch.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "util/small_file.hpp"
 
 #include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
 
 namespace klock {
 namespace {
 
 // Whether the process has a handler for a signal by which programs are told to do something, such as unlock.
 bool awaits_a_signal(const ProcessFacts& process) {
-  constexpr std::string_view k_field = "\nSigCgt:";
-  const std::string status = read_small_file(process.path("status"), 16384);
-  const std::size_t at = status.find(k_field);
-  const auto caught = at == status.npos ? 0 : std::strtoull(&status[at + k_field.size()], nullptr, 16);
-  const auto catches = [caught](int signal) { return ((caught >> (signal - 1)) & 1) != 0; };
-  // mksh catches ALRM whether or not the script has a trap.
-  return catches(SIGUSR1) || catches(SIGUSR2) || (catches(SIGALRM) && !is_shell(process));
+  if (process.catches(SIGUSR1) || process.catches(SIGUSR2) || has_trap_for_term(process)) return true;
+  // zsh and mksh catch WINCH, HUP and more, whether or not the script has a trap.
+  if (is_shell(process) && (process.catches(SIGWINCH) || process.catches(SIGALRM))) return false;
+  return process.catches(SIGALRM) || process.catches(SIGHUP);
 }
 
 bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
@@ -35,7 +30,7 @@ bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
     return below.name == k_guard_name || (below.only_forked && is_klock(below)) || waits_for_a_child(process);
   // A shell runs no trap while it waits for a command in the foreground.
   const bool is_deaf = is_shell(process) && !looks_like_background(below);
-  return waits_for_a_child(process) && (is_deaf || !awaits_a_signal(process));
+  return waits_for_a_child(process) && (is_deaf || !awaits_a_signal(facts_of(process.pid).value_or(process)));
 }
 
 bool only_waits_for(const ProcessFacts& parent, pid_t child) {

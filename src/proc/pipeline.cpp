@@ -3,6 +3,7 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
 
 #include <unistd.h>
 
@@ -12,6 +13,8 @@
 
 namespace klock {
 namespace {
+
+constexpr Duration k_time_to_rest = std::chrono::milliseconds(100);
 
 // Adds the children of `shell` that have `pipe` as their descriptor `near`, and goes on with the pipes that
 // those children have as `far`.
@@ -26,6 +29,14 @@ void follow_pipe(ino_t pipe, pid_t shell, const char* near, const char* far,
     std::ranges::move(all_descendants(child.mapped()), std::back_inserter(found));
     pipe = pipe_at(in_proc(child.mapped(), far));
   }
+}
+
+// Whether the `stream` of the shell's child is a file or the shell's own stream. A pipeline has pipes, or in
+// ksh sockets. Returns nullopt if /proc does not tell.
+std::optional<bool> is_unpiped(const ProcessFacts& shell, const ProcessFacts& child, const char* stream) {
+  const std::string target = link_target(child.path(stream));
+  if (target.empty()) return std::nullopt;
+  return target.starts_with('/') || target == link_target(shell.path(stream));
 }
 
 }  // namespace
@@ -46,6 +57,24 @@ std::vector<ProcessFacts> pipeline_partners() {
     child = parent;
   }
   return found;
+}
+
+bool has_gone_on(const ProcessFacts& shell, const ProcessFacts& child) {
+  // Process 1 has orphans among its children. Whoever reads the child's output may be waiting for its end.
+  if (shell.pid == 1 || !is_shell(shell) || !is_unpiped(shell, child, "fd/1").value_or(false)) return false;
+  for (const Instant limit = BootClock::now() + k_time_to_rest;;) {
+    const std::string activity = activity_of(shell);
+    const std::vector<ProcessFacts> children = child_processes(shell);
+    if (children.empty()) return false;
+    const ProcessFacts& last = children.back();
+    if (last.pid == child.pid) {
+      if (!activity.empty() && activity == activity_of(shell)) return false;
+    } else if (!last.only_forked || !activity_of(last).empty()) {  // a new fork has yet to get its input
+      if (const auto is_apart = is_unpiped(shell, last, "fd/0")) return *is_apart;
+    }
+    if (BootClock::now() >= limit) return false;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(2), {});
+  }
 }
 
 }  // namespace klock

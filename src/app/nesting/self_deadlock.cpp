@@ -6,6 +6,7 @@
 #include "flock/keeper_socket.hpp"
 #include "holder/hold_label.hpp"
 #include "holder/identity.hpp"
+#include "proc/pipeline.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
@@ -187,9 +188,10 @@ bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts&
   // is_background_job() goes by ignored signals, which reveal nothing under a shell with job control.
   if (is_interactive_shell(holder)) return false;
   // bash lets only the subshell of `(klock wait n; next) &` ignore them, and not its commands.
-  for (const ProcessFacts& one : ancestors()) {
-    if (one.pid == holder.pid) break;
-    if (is_background_job(one, holder)) return true;
+  const std::vector<ProcessFacts>& line = ancestors();
+  for (std::size_t i = 0; i < line.size() && line[i].pid != holder.pid; ++i) {
+    if (is_background_job(line[i], holder)) return true;
+    if (holder.pid != 0 && i + 1 < line.size() && has_gone_on(line[i + 1], line[i])) return true;
   }
   return false;
 }

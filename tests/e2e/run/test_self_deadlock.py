@@ -83,10 +83,19 @@ def test_wait_does_not_wait_for_its_caller(store, before):
     assert done.status == 75 and "holds it already" in done.err
 
 
+@pytest.mark.parametrize("shell", shells.POSIX)
+def test_the_rest_of_a_pipeline_is_no_later_command(on_local, shell):
+    lines = ["klock wait n | cat", "klock wait n >/dev/null | sleep 0.3", "klock wait n | sleep 0.3 </dev/null", "klock wait n | (cat; :)"]
+    done = shells.run(on_local, 'eval "$(klock acquire n)"; ' + "; ".join(lines), shell)
+    assert done.err.count("holds it already") == len(lines)
+
+
 @pytest.mark.parametrize("text", [
     f'eval "$(klock acquire n)"; {CLEAN} klock run -v n echo second & WORK',
     'eval "$(klock acquire n)"; klock wait -v n && echo second & WORK',
     f"klock run n -c '{DROPPED} setsid klock run -v n echo second & WORK'",
+    'eval "$(klock acquire n)"; timeout 1h sh -c "klock wait -v n && echo second" & (WORK); :',
+    f"klock run n -c '{DROPPED} timeout 1h klock run -v n echo second & (WORK); :'",
     '(until test -e held; do sleep 0.02; done; env --default-signal klock run -v n echo second) &'
     ' eval "$(klock acquire n)"; touch held; WORK'])
 def test_a_contender_in_the_background_waits_for_the_lock(store, text):
@@ -94,6 +103,7 @@ def test_a_contender_in_the_background_waits_for_the_lock(store, text):
     wait_until(lambda: "waiting for" in script.err, what="it waits")
     store.let("go")
     wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")
+    assert "warning" not in script.err
 
 
 def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
@@ -103,7 +113,7 @@ def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
 
 @pytest.mark.parametrize("start", ["timeout 1h", "env --default-signal"])
 def test_a_follow_up_that_joins_although_its_tokens_are_unset_says_so(store, start):
-    done = shells.run(store, f"klock run n bash -c '{DROPPED} {start} klock run n touch go & {UNTIL_GO}; wait'")
+    done = shells.run(store, f"klock run n bash -c '{DROPPED} {start} klock run n true & wait'")
     assert done.status == 0 and "KLOCK_HELD is unset, but this run joins" in done.err
 
 

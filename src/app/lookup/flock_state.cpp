@@ -19,6 +19,8 @@
 namespace klock {
 namespace {
 
+constexpr Duration k_time_for_names = std::chrono::milliseconds(500);
+
 // "." and every name with a slash count as a lock file. Another name counts only if it is a regular file that
 // is not executable: a lock called "backup" has nothing to do with a script or a directory of that name.
 bool looks_like_lock_file(const std::string& name) {
@@ -36,9 +38,38 @@ ProcessInfo describe_process(pid_t pid) {
   return who;
 }
 
+// Whether /proc/locks lists all file locks of this host. A container is not shown the locks of processes
+// outside, and a sandbox may hide the whole list.
+bool shows_all_locks() {
+  struct stat info {};
+  return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
+}
+
+// A reading of /proc/locks may skip a line, so only several readings without a lock count.
+std::optional<std::vector<FileLock>> listed_locks(const std::string& file) {
+  constexpr int k_readings = 5;
+  auto listed = locks_on(file);
+  for (int reading = 1; reading < k_readings && listed && listed->empty(); ++reading) listed = locks_on(file);
+  return listed;
+}
+
+// The search is only for the names of the holders, and a server beside us may have a million descriptors. So
+// it begins with the newest processes, and has a time limit.
+std::vector<FileLockUser> find_users(const std::string& file, Descriptors which) {
+  std::vector<FileLockUser> users;
+  std::vector<pid_t> processes = is_our_proc() ? all_processes() : std::vector<pid_t>();
+  std::erase(processes, getpid());
+  const Duration limit = thread_processor_time() + k_time_for_names;
+  for (; !processes.empty() && thread_processor_time() < limit; processes.pop_back()) {
+    const std::vector<FileLockUser> more = users_of(file, living_thread_of(processes.back()), which);
+    users.insert(users.begin(), more.begin(), more.end());
+  }
+  return users;
+}
+
 // Returns each lock on the file once, whether held or waited for, with the process to show for it. That is
 // the process that took the lock, unless it has left the lock to other processes, as `flock 9` does.
-std::vector<FileLockUser> locks_with_users(const std::string& path) {
+std::vector<FileLockUser> locks_with_users(const std::string& path, Descriptors which) {
   const FileLock ours{.file = file_identity(path), .device = device_of(path)};
   std::vector<FileLockUser> found;
   const auto add = [&](const FileLockUser& user) {
@@ -49,9 +80,15 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
     else if (user.fd >= 0 && user.pid == user.lock.locker)
       *known = user;
   };
-  for (const FileLockUser& user : users_of(ours.file)) add(user);
-  for (const FileLock& lock : locks_on(ours.file).value_or(std::vector<FileLock>()))
+  const auto listed = listed_locks(ours.file);
+  if (ours.file.empty() || (listed && listed->empty() && shows_all_locks())) return found;
+  for (const FileLockUser& user : find_users(ours.file, which)) add(user);
+  // A lock may have ended during the search.
+  for (const FileLock& lock : listed_locks(ours.file).value_or(std::vector<FileLock>()))
     add({lock.locker, -1, lock});
+  const auto lacks_user = [](const FileLockUser& user) { return user.fd < 0 && !user.lock.waits; };
+  if (which == Descriptors::low && std::ranges::any_of(found, lacks_user))
+    return locks_with_users(path, Descriptors::all);
   // /proc/locks does not tell the files of btrfs subvolumes, or of the layers of an overlay, apart.
   std::erase_if(found, [&](const FileLockUser& user) { return !user.lock.is_on_file_of(ours); });
   const auto is_seen = [](const FileLockUser& user) { return user.fd >= 0; };
@@ -114,8 +151,8 @@ void add_file_holder(LockState& state, const FileLockUser& user, LockOwners& own
   holder.file_only = true;
 }
 
-void add_file_locks(LockState& state, const std::string& path) {
-  const std::vector<FileLockUser> users = locks_with_users(path);
+void add_file_locks(LockState& state, const std::string& path, Descriptors which = Descriptors::low) {
+  const std::vector<FileLockUser> users = locks_with_users(path, which);
   LockOwners owners;
   for (const FileLockUser& user : users)
     if (!user.lock.waits) add_file_holder(state, user, owners);
@@ -125,19 +162,15 @@ void add_file_locks(LockState& state, const std::string& path) {
           {describe_process(user.pid), user.lock.shared ? Mode::shared : Mode::exclusive, {}});
 }
 
-// Whether /proc/locks lists all file locks of this host. A container is not shown the locks of processes
-// outside, and a sandbox may hide the whole list.
-bool shows_all_locks() {
-  struct stat info {};
-  return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
-}
-
-// If `state` shows the file as free and /proc may hide locks, probes the file, and adds an unknown holder if
-// the file is locked. This is the last resort, because the probe locks a free file for a moment.
+// If `state` shows the file as free and /proc may hide locks, probes the file, and adds its holder, who may
+// be unknown, if the file is locked. This is the last resort, because the probe locks a free file for a
+// moment.
 void add_hidden_lock(LockState& state, const std::string& path) {
   if (state.occupancy != Occupancy::free || !state.waiters.empty() || shows_all_locks()) return;
   const LockProbe probe(path);
   if (probe.is_locked(true) != true) return;
+  add_file_locks(state, path, Descriptors::all);
+  if (state.occupancy != Occupancy::free) return;
   state.occupancy = Occupancy::held;
   Holder& holder = state.holders.emplace_back();
   holder.shares = probe.is_locked(false) == false;

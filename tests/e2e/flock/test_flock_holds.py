@@ -302,11 +302,12 @@ def test_the_command_gets_the_variables_of_its_file_within_another_hold_too(stor
     assert outer.startswith("ledger shared ") and [line.split()[:2] for line in inner] == [alone.split()[:2]] * 2
 
 
-def test_a_caller_that_may_unlock_on_a_signal_is_waited_for(store):
-    script = shells.start(store, "exec 9>f; klock flock 9; trap 'exec 9>&-' USR1; klock flock f echo ran 9>&- & echo up; wait; wait")
+@pytest.mark.parametrize("name", ["USR1", "HUP", "TERM"])
+def test_a_caller_that_may_unlock_on_a_signal_is_waited_for(store, name):
+    script = shells.start(store, f"exec 9>f; klock flock 9; trap 'exec 9>&-' {name}; klock flock f echo ran 9>&- & echo up; wait; wait")
     wait_until(lambda: "up" in script.out and store.waiters("./f") == 1, what="it waits")
     assert holds_for(lambda: script.status is None, 0.5)
-    script.send(signal.SIGUSR1)
+    script.send(signal.Signals["SIG" + name])
     assert (script.wait(), script.out, script.err) == (0, "up\nran\n", "")
 
 
@@ -369,3 +370,9 @@ def test_the_name_of_a_file_may_have_a_symbolic_link_for_status_and_wait(on_redi
     on_redis.hold(name_of(on_redis))
     name = f"flock:{tmp_path}/link/f"
     assert "held" in on_redis.run("status", name).out and on_redis.run("wait", "-w", "0", name).status != 0
+
+
+def test_status_names_a_holder_with_a_high_descriptor(on_local):
+    script = script_up(on_local, "ulimit -n 2000; exec 1500>f; flock 1500; echo up; read -r line; :")
+    assert f"pid {script.pid} (bash)" in on_local.run("status", "./f").out
+    assert shells.finish(script) == 0 and on_local.is_free("./f")

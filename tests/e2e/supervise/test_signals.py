@@ -124,8 +124,8 @@ def test_waits_however_long_the_command_takes_to_shut_down(store):
 
 def test_interrupt_ends_a_shell_and_its_sleep(store):  # C10
     holder = store.start("run", "n", "-c", "sleep 60; echo x")
-    holder.command
-    wait_until(lambda: store.state("n")["state"] == "held")
+    # A shell that gets the signal just before it forks still starts its command, and waits for it.
+    wait_until(lambda: any(p.comm == "sleep" for p in descendants(holder.pid)), what="the sleep has started")
     before = time.monotonic()
     holder.send(signal.SIGINT)
     assert holder.wait() == 130 and time.monotonic() - before < 1 * SLOW and holder.out == ""

@@ -107,7 +107,10 @@ class Pool::Waiter final : public Acquisition {
     end = take_free_item(enqueue);
     if (!end || *end) return end;
     if (enqueue) {
-      if (!leaves_time_to_reclaim()) choose_places();
+      if (!leaves_time_to_reclaim()) {
+        choose_places();
+        move_stalled_place();
+      }
       return ask_places(true);
     }
     // The log and the statistics know of a refusal only if an item was asked for.
@@ -303,11 +306,12 @@ class Pool::Waiter final : public Acquisition {
     return {};
   }
 
-  // Chooses the queues to join, or moves one place. Items that have waiters come first, because polling would
+  // Chooses the queues to join. Items that have waiters come first, because polling would
   // never find them free. So do items that a rival has snatched, or a crowd would go on racing for them.
   // Without queues one place is enough, to show the wait in the log.
   void choose_places() {
     const std::size_t most = has_queues() ? k_most_places : 1;
+    if (places_.size() == most) return;
     std::vector<std::size_t> items(pool_.items_.size());
     std::iota(items.begin(), items.end(), 0);
     const auto calm = std::stable_partition(items.begin(), items.end(), [this](std::size_t item) {
@@ -318,6 +322,10 @@ class Pool::Waiter final : public Acquisition {
       std::rotate(items.begin(), items.begin() + static_cast<std::ptrdiff_t>(random_below(contested)), calm);
     for (const std::size_t item : items)
       if (places_.size() < most && !has_place(item)) places_.push_back(place_at(item));
+  }
+
+  // Leaves a queue that stands still for that of an item which has changed hands.
+  void move_stalled_place() {
     Place& stalled = *std::ranges::min_element(places_, {}, &Place::moved_at);
     if (!has_queues() || !missed_ || !has_polled_all_ || BootClock::now() < stalled.moved_at + patience_)
       return;

@@ -14,7 +14,7 @@ class LockProbe {
  public:
   // Opens the file anew, if it is a regular file or a directory.
   explicit LockProbe(const std::string& path);
-  explicit LockProbe(const FileReference& file);  // never opens a file that has replaced this one
+  explicit LockProbe(const FileReference& file);  // never probes a file that has replaced this one
 
   bool is_possible() const { return bool(file_); }  // false: the file could not be opened
   int fd() const { return file_.get(); }

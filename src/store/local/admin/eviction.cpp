@@ -271,8 +271,7 @@ class CrossUserEviction {
     targets_.push_back({hold, &result});
     if (told) return {};
     if (!hold->until && !process_directories_.contains(hold->uid))
-      process_directories_[hold->uid] =
-          directories_of(*hold, file_name_, lock_.path().substr(0, lock_.path().rfind('/')));
+      process_directories_[hold->uid] = directories_of(*hold, file_name_, lock_.directory_path());
     for (const std::string& path : hold->until ? std::set{hold->directory} : process_directories_[hold->uid])
       by_directory_[{hold->uid, path}].emplace(hold->fence, &result);
     return {};

@@ -38,6 +38,7 @@ class CrossUserLock {
   CrossUserLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
+  const std::string& directory_path() const { return directory_path_; }
   // If the last take() found the directory but could not use it, or a service could not make it, our hold
   // excludes no other user. Returns the errno of that failure, or 0.
   int denial() const { return denial_; }

@@ -51,13 +51,17 @@ std::uint64_t limit_on_locks(pid_t pid) {
 
 }  // namespace
 
-ProcessTag::ProcessTag(pid_t pid) : pid_(pid) {
-  const std::uint64_t number = 1 + random_below(k_greatest_tag);
-  if (pid_ > 0 && replace_tag(pid_, 0, number)) number_ = number;
+ProcessTag::ProcessTag(pid_t pid) : number_(1 + random_below(k_greatest_tag)) {
+  share_with(pid);
+  if (pids_.empty()) number_ = 0;
+}
+
+void ProcessTag::share_with(pid_t pid) {
+  if (number_ != 0 && pid > 0 && replace_tag(pid, 0, number_)) pids_.push_back(pid);
 }
 
 void ProcessTag::remove() const {
-  if (number_ != 0) replace_tag(pid_, number_, 0);
+  for (const pid_t pid : pids_) replace_tag(pid, number_, 0);
 }
 
 bool ProcessTag::is_on(pid_t pid) const {

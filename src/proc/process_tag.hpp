@@ -19,15 +19,17 @@ class ProcessTag {
   // already.
   explicit ProcessTag(pid_t pid);
 
-  // Takes the tag off that process. The descendants that it has by now keep the tag.
+  // Gives the same tag to a descendant that the process has started earlier.
+  void share_with(pid_t pid);
+  // Takes the tag off those processes. The descendants that they have by now keep the tag.
   void remove() const;
   bool is_on(pid_t pid) const;
   // Whether the process has tags, but not this one. False if our own process could not be tagged.
   bool has_other_tag(pid_t pid) const;
 
  private:
-  pid_t pid_;
-  std::uint64_t number_ = 0;  // 0: the process could not be tagged
+  std::vector<pid_t> pids_;
+  std::uint64_t number_;  // 0: the process could not be tagged
 };
 
 // The numbers of the tags that a process has.

@@ -109,6 +109,10 @@ LikelyOrphans::LikelyOrphans(pid_t shell)
       session_(getsid(shell)),
       tag_(is_init(shell_) ? 0 : shell_.pid) {
   follow_shell();
+  const std::vector<ProcessFacts> callers = ancestor_processes();
+  const auto end = std::ranges::find(callers, shell_.pid, &ProcessFacts::pid);
+  for (auto caller = callers.begin(); end != callers.end() && caller != end; ++caller)
+    if (!is_klock(*caller) && !is_guard(*caller)) tag_.share_with(caller->pid);
 }
 
 void LikelyOrphans::follow_shell() {
@@ -145,7 +149,7 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
       const bool is_near = may_guess && (group == group_ || (group == pid && getsid(pid) == session_));
       const bool is_tagged = tag_.is_on(pid);
       auto one = (is_tagged || is_near) && pid != shell_.pid ? facts_of(pid) : std::nullopt;
-      if (!one || one->started + k_start_tolerance < since_) continue;
+      if (!one || (!is_tagged && one->started + k_start_tolerance < since_)) continue;
       if (is_tagged || (leads_group && group == group_) ||
           (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
         found.push_back(*std::move(one));

@@ -48,7 +48,8 @@ class OrphanSearch {
 // not for a signal.
 class LikelyOrphans {
  public:
-  // Tags the shell. Only processes that begin after this call count.
+  // Tags the shell, and the subshells and scripts through which it has called us. Of other processes, only
+  // those count that begin after this call.
   explicit LikelyOrphans(pid_t shell);
 
   // Notes the shell's current working directory. Does nothing once the shell is ending.
@@ -66,7 +67,7 @@ class LikelyOrphans {
   const ProcessFacts shell_;
   const pid_t group_;
   const pid_t session_;
-  const ProcessTag tag_;
+  ProcessTag tag_;
   const Instant since_ = BootClock::now();
   ino_t directory_ = 0;
 };

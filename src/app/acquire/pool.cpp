@@ -45,6 +45,10 @@ bool is_unsettled(const LockState& state) {
   return std::ranges::any_of(state.holders, &Holder::is_unconfirmed);
 }
 
+bool has_long_queue(const LockState& state) {
+  return state.waiters.size() >= k_brief_queue / 2;
+}
+
 // An item that is out of service is nobody's to share, even if our caller has its token.
 bool is_out_of_service(const LockState& state) {
   return !state.holders.empty() && state.holders.front().who.pid == 0 &&
@@ -254,7 +258,8 @@ class Pool::Waiter final : public Acquisition {
 
   // An item in whose queue we wait wakes us by itself, and its state is as long as its queue. So the further
   // back we are, the more rarely we read it; else the cost would grow with the square of the waiters. We read
-  // it to find a place worth moving, so not at all if we are in every queue.
+  // it to find a place worth moving, so not at all if we are in every queue. An item with a long queue is
+  // read as rarely, because it has enough takers.
   std::vector<std::size_t> items_to_poll() {
     const Instant now = BootClock::now();
     has_polled_all_ = places_.empty() || pool_.needs_ages_ ||
@@ -263,7 +268,7 @@ class Pool::Waiter final : public Acquisition {
     if (has_polled_all_) polled_all_at_ = now;
     std::vector<std::size_t> items;
     for (std::size_t item = 0; item < pool_.items_.size(); ++item)
-      if (has_polled_all_ || !has_place(item)) items.push_back(item);
+      if (has_polled_all_ || !(has_place(item) || has_long_queue(pool_.states_[item]))) items.push_back(item);
     return items;
   }
 

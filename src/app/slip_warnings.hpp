@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 // Warns of values in a request that are valid, but almost surely not what the user has meant. No value is
 // corrected, because other hosts may have the same slip. Slips in the order of the words are found by
-// cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings(). See also once_warnings.hpp.
+// cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings(). See also
+// command_warnings.hpp and once_warnings.hpp.
 #pragma once
 
 #include "app/context.hpp"

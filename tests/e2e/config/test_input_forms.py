@@ -174,7 +174,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
     (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
     (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
-    (["--once", "report-Mon"], "comes round again"),
+    (["--once", "report-Mon"], "comes round again"), (["--once", "\\2026-12-31"], "has a backslash"),
     (["--once", "2026-12-29", "--once-ttl", "2"], "ends after 2s"), (["--once", "2026-W53", "--once-ttl", "14"], "has no unit"),
     (["--once", "--"], "looks like an option"), (["--key", "--"], "looks like an option"), (["--prefix", "--"], "looks like an option"),
     (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),

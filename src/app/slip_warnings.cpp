@@ -132,6 +132,13 @@ bool is_used_below_run(const std::string& path, const Context& context) {
   return is_known_to_be_held(usual, context) || was_taken_by_job(usual, context);
 }
 
+// Whether a host on which `typed` is the real path has that path's lock now. The links /var/lock and /var/run
+// are too common to cost each line a request, so there the host without the link warns.
+bool is_held_as_typed(const std::string& path, const std::string& typed, const Context& context) {
+  return typed.starts_with('/') && typed != path && !typed.starts_with("/var/lock/") &&
+         !typed.starts_with("/var/run/") && is_known_to_be_held(flock_name(typed), context);
+}
+
 // Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.
 bool lacks_last_part(const std::string& name) {
   const std::size_t at = name.find_last_of("-:_");
@@ -261,6 +268,12 @@ void warn_of_slips_in_path(const std::string& path, const Context& context, cons
   if (is_used_below_run(path, context))
     context.say.tell(about(path, "warning: on other hosts this path leads into /run, which is another lock",
                            context.store->describe(), "name the file by its path in /run on all hosts"));
+  if (is_held_as_typed(path, typed, context))
+    context.say.tell(about(typed,
+                           "warning: this path is locked where it is no link, but here it leads to " + path +
+                               ", which is another lock",
+                           context.store->describe(),
+                           "give the file the same real path on all hosts, or use klock run"));
   if (accident.empty()) return;
   context.say.tell(
       about(path, "warning: the path " + accident + ", so its lock differs from that of the plain path", {},

@@ -55,3 +55,12 @@ def test_a_worker_is_told_if_a_move_of_the_directory_ends_its_hold(on_redis, mov
     wait_until(lambda: not shells.keepers(on_redis), what="the hold has ended")
     os.kill(int(job.out), signal.SIGKILL)
     assert ("/old/f, so other hosts can take the lock now" in job.err, bool(job.err)) == (warns, warns)
+
+
+def test_a_path_that_is_a_link_on_this_host_only_gets_a_warning(on_redis):
+    path = os.path.realpath(on_redis.directory) + "/data/f"
+    other_host = on_redis.hold("flock:" + path)
+    assert "/disk/f, which is another lock" in shells.run(on_redis, f"mkdir disk; ln -s disk data; klock flock {path} true").err
+    other_host.send(signal.SIGTERM)
+    other_host.wait()
+    assert on_redis.run("flock", path, "true").err == ""

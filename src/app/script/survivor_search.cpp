@@ -66,11 +66,13 @@ void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vecto
 }
 
 void SurvivorSearch::find_tails_and_workers(const ProcessFacts& shell, std::vector<ProcessFacts> children) {
-  const std::vector<ProcessFacts> orphans = likely_orphans_.tagged_in_session();
-  workers_ = outside_inner_runs(orphans, holds_only_other_locks);
-  std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_ || !background_->has(one); });
-  children.insert(children.end(), orphans.begin(), orphans.end());
+  std::vector<ProcessFacts> orphans = likely_orphans_.tagged_in_session();
+  for (const ProcessFacts& orphan : std::vector(orphans))
+    if (!is_keeper(orphan)) std::ranges::move(all_descendants(orphan.pid), std::back_inserter(orphans));
+  workers_ = outside_inner_runs(std::move(orphans), holds_only_other_locks);
   tails_ = outside_inner_runs(std::move(children));
+  tails_.insert(tails_.end(), workers_.begin(), workers_.end());
+  std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_ || !background_->has(one); });
   std::erase_if(tails_, [&](const ProcessFacts& one) { return !is_unfinished_tail(one, shell, input_); });
 }
 

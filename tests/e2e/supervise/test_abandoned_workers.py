@@ -387,3 +387,10 @@ def test_a_follow_up_in_a_background_subshell_waits_and_is_not_named(on_local, l
     job = shells.run(on_local, line.replace("WAIT", "until klock status n | grep -q waiting; do sleep 0.02; done"))
     wait_until(lambda: os.path.exists(f"{on_local.directory}/ran") and not on_local.leftovers(), what="the follow-up has run")
     assert (job.status, job.err) == (0, "")
+
+
+@pytest.mark.parametrize("inner", ["klock run --slots 4 other", "klock flock g"])
+def test_a_worker_under_another_lock_is_named_after_a_success(on_local, inner):
+    job, worker = start_job(on_local, FORMS[1], f"{inner} {WORKER} & read -r x; true")
+    assert shells.finish(job) == 0
+    end_named(job, worker)

@@ -35,6 +35,9 @@ constexpr Duration k_longest_step_pause = std::chrono::seconds(1);
 // A check costs more with each child of the shell. A pause of this many times that cost keeps the keeper
 // below 5 percent of a processor.
 constexpr int k_rest_factor = 20;
+// If each acquire in a row of many woke all earlier keepers, the cost would grow with the square of the
+// locks. So those keepers find the step after that row by their periodic check.
+constexpr int k_most_acquires_followed = 3;
 // The byte that is sent over the socket. From the keeper, this byte alone means "ready"; after a failure it
 // separates the error from the hint. To the keeper, it means that the shell has received its hold.
 constexpr char k_handshake = '\n';
@@ -203,7 +206,18 @@ class Script final : public KeptWork {
     const pid_t youngest = steps_.youngest();
     if (youngest == 0 || (step_ && step_->pid() == youngest)) return;
     step_.reset();
+    if (count_acquires(youngest) > k_most_acquires_followed) return;
     if (auto step = ProcessHandle::open(youngest)) step_.emplace(*std::move(step));
+  }
+
+  // Returns how many steps in a row, up to `step`, were seen to be `klock acquire`. A fork may yet become
+  // one.
+  int count_acquires(pid_t step) {
+    const auto facts = facts_of(step);
+    if (!facts || facts->only_forked) return 0;
+    if (!is_klock(*facts) || std::ranges::count(facts->words(), "acquire") == 0)
+      return acquires_in_a_row_ = 0;
+    return ++acquires_in_a_row_;
   }
 
   int shell_signal() const { return signal_for(facts_of(shell_.pid()).value_or(ProcessFacts{}), signal_); }
@@ -217,6 +231,7 @@ class Script final : public KeptWork {
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
+  int acquires_in_a_row_ = 0;
   bool was_released_ = false;  // by `klock release`
   Duration last_cost_{};       // the processor time of the last check
   Instant rested_at_{};

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_reference.hpp"
 
+#include "proc/mounts.hpp"
 #include "util/files/same_inode.hpp"
 
 #include <fcntl.h>
@@ -26,12 +27,15 @@ dev_t device_above(std::string path) {
 FileReference::FileReference(const std::string& link, std::string path) : path_(std::move(path)) {
   stat(link.c_str(), &identity_);
   const bool has_name = !current_path().empty();
+  struct statfs system {};
+  const bool may_be_overlay = statfs(link.c_str(), &system) != 0 || system.f_type == OVERLAYFS_SUPER_MAGIC;
   directory_device_ = has_name ? device_above(path_) : identity_.st_dev;
+  // On overlayfs a file has the device of its layer, and a directory that of the mount.
+  if (const auto mount = may_be_overlay && !has_name ? mount_of(link) : std::nullopt)
+    directory_device_ = mount->device;
   // Keep the file open if its path and inode number cannot identify it: the path leads elsewhere already, or
   // the file is on overlayfs, which may change the inode number at the first write.
-  struct statfs system {};
-  if (statfs(link.c_str(), &system) != 0 || system.f_type == OVERLAYFS_SUPER_MAGIC || !has_name)
-    file_.reset(::open(link.c_str(), O_PATH | O_CLOEXEC));
+  if (may_be_overlay || !has_name) file_.reset(::open(link.c_str(), O_PATH | O_CLOEXEC));
 }
 
 std::string FileReference::current_path() const {

@@ -330,6 +330,16 @@ def test_a_file_is_not_taken_for_another_with_its_inode_number(on_redis):
     assert (done.out.split(), done.err) == (["1", "1", "nested", "waited"], "")
 
 
+def test_the_removal_of_a_file_of_a_lower_layer_ends_its_hold(on_redis):
+    need_mount_namespace()
+    script = script_up(on_redis, """mkdir all; unshare --mount bash -c '
+        mount -t tmpfs none all; cd all; mkdir low up work top; mount -t tmpfs none low; : >low/a
+        mount -t overlay -o lowerdir=low,upperdir=up,workdir=work,xino=off none top
+        klock flock top/a sh -c "setsid cat <&7 >/dev/null 2>&1 & rm top/a" 7<&0; echo up; read -r line'""")
+    wait_until(lambda: on_redis.run("list", "--names").out == "", what="the store is free")
+    shells.finish(script)
+
+
 def test_a_copy_up_is_not_taken_for_the_removal_of_the_file(on_redis):
     """A lower file with two links gets another inode number when it is first written."""
     need_mount_namespace()

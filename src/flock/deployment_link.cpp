@@ -2,6 +2,7 @@
 #include "flock/deployment_link.hpp"
 
 #include "flock/file_name.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/environment.hpp"
 #include "util/files/same_inode.hpp"
@@ -79,10 +80,24 @@ bool has_typed_link(const std::string& real, const std::string& typed) {
   return std::ranges::any_of(k_link_names, is_lost) || std::ranges::any_of(found, is_gained);
 }
 
+// A descriptor does not show by which path it was opened. A script reaches a file below its own directory, or
+// below the working directory, most likely through that directory. Returns "" for any other file.
+std::string likely_path_of_descriptor(const std::string& real) {
+  const std::vector<ProcessFacts> callers = ancestor_processes();
+  const auto shell = std::ranges::find_if(callers, is_shell);
+  const ShellCall call = shell != callers.end() ? call_of(*shell) : ShellCall();
+  const std::string script = call.has('c') ? "" : call.operand;
+  for (const std::string& directory : {script.substr(0, script.rfind('/') + 1), std::string("./")})
+    if (const std::string start = real_path(directory + ".") + '/'; real.starts_with(start))
+      return directory + real.substr(start.size());
+  return {};
+}
+
 }  // namespace
 
 bool is_below_deployment_link(const std::string& real, const std::string& typed) {
-  return has_link_beside(real) || (!typed.empty() && typed != real && has_typed_link(real, typed));
+  const std::string given = typed.empty() ? likely_path_of_descriptor(real) : typed;
+  return has_link_beside(real) || (!given.empty() && given != real && has_typed_link(real, given));
 }
 
 }  // namespace klock

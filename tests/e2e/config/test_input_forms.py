@@ -583,7 +583,8 @@ def test_a_lock_file_in_the_current_release_gets_a_warning(on_redis, path, warns
     assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
 
 
-@pytest.mark.parametrize("line", ["klock flock LINK/f true", "cd LINK; klock flock f true", "ln -s LINK/f g; klock flock g true"])
+@pytest.mark.parametrize("line", ["klock flock LINK/f true", "cd LINK; klock flock f true", "ln -s LINK/f g; klock flock g true",
+                                  "cd LINK; klock flock 9 9>f", "echo 'exec 9<$0; klock flock 9' >LINK/job; sh LINK/job"])
 @pytest.mark.parametrize("link, target, warns", [
     ("current", "any", True), ("latest", "build-482", True), ("live", "releases/42", True), ("repo", ".worktrees/3f9a01c", True), ("www", "blue", True),
     ("shop", "v41", True), ("shop", "2026-12-30_1010", True), ("shop", "build-416", True), ("shop", "builds/416", True),

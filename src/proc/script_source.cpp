@@ -14,6 +14,8 @@
 namespace klock {
 namespace {
 
+constexpr off_t k_longest_script = 65536;
+
 // A script may have changed its directory. bash keeps the file open as descriptor 255, and dash as 10.
 std::string script_path(const ProcessFacts& shell, const std::string& operand) {
   if (operand.starts_with('/')) return operand;
@@ -23,6 +25,25 @@ std::string script_path(const ProcessFacts& shell, const std::string& operand) {
   }
   const std::string directory = link_target(shell.path("cwd"));
   return (directory.empty() ? shell.path("cwd") : directory) + '/' + operand;
+}
+
+std::string read_script(const std::string& path) {
+  struct stat info {};
+  if (path.empty() || stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) ||
+      info.st_size > k_longest_script)
+    return {};
+  return read_small_file(path, k_longest_script);
+}
+
+// The path of the file that `command` sources, or "". An expansion is taken for the directory of `script`.
+std::string library_of(std::string command, const std::string& script) {
+  if (!command.starts_with(". ") && !command.starts_with("source ")) return {};
+  command.erase(0, command.find(' '));
+  std::erase_if(command, [](char one) { return one == '"' || one == '\'' || one == ' '; });
+  if (command.starts_with('/')) return command;
+  if (const std::size_t expansion = command.find_last_of("$)}`"); expansion != command.npos)
+    command.erase(0, command.find('/', expansion));
+  return script.empty() ? "" : script.substr(0, script.rfind('/') + 1) + command;
 }
 
 }  // namespace
@@ -37,11 +58,18 @@ ScriptSource::ScriptSource(const ProcessFacts& shell) {
 }
 
 std::string ScriptSource::read() const {
-  constexpr off_t k_longest_script = 65536;
-  if (path_.empty()) return text_;
-  struct stat info {};
-  if (stat(path_.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_script) return {};
-  return read_small_file(path_, k_longest_script);
+  return path_.empty() ? text_ : read_script(path_);
+}
+
+std::string ScriptSource::read_with_libraries() const {
+  std::string text;
+  for (const std::string& line : split_at(read(), '\n')) {
+    const std::size_t end = std::min(line.find_first_of(";|&#"), line.size());
+    const std::string library = read_script(library_of(line.substr(0, end), path_));
+    text += (library.empty() ? line : library + line.substr(end)) + '\n';
+    if (std::ssize(text) > 4 * k_longest_script) return {};
+  }
+  return text;
 }
 
 std::vector<std::string> traps_in(const std::string& text) {

@@ -19,6 +19,9 @@ class ScriptSource {
   // The text of -c, or else of the script if that is a short regular file; otherwise "". Blocks if the script
   // is on a file system that hangs.
   std::string read() const;
+  // Likewise, but a line such as `. ./lib.sh` or `source "$dir/lib.sh"` is replaced by that file, if the file
+  // is found from the script's directory.
+  std::string read_with_libraries() const;
 
  private:
   std::string text_;

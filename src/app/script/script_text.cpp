@@ -40,7 +40,8 @@ bool is_no_work(const std::string& command) {
   const std::string word = command.substr(0, command.find(' '));
   const bool only_assigns = (word == "export" || (word == command && word.find('=') != word.npos)) &&
                             command.find_first_of("(`") == command.npos;
-  return (only_assigns || has_item("{, }, 1, 2, eval, exit, return, echo, printf, log, die", word)) &&
+  return (only_assigns ||
+          has_item("{, }, 1, 2, eval, exit, return, echo, printf, log, die, trap, true, :", word)) &&
          command.find('>') >= command.size() - 1;
 }
 
@@ -113,8 +114,7 @@ Sequel sequel_in(const std::string& text) {
     const std::string word = command.substr(0, command.find(' '));
     if (word == "}") return Sequel::closing_brace;
     if (word == "exit" && !is_conditional) return Sequel::exit;
-    if (has_item("{, eval, return", word) ||
-        !(is_no_work(command) || has_item("rm, rmdir, true, :, fi", word)))
+    if (has_item("{, eval, return", word) || !(is_no_work(command) || has_item("rm, rmdir, fi", word)))
       return Sequel::work;
   }
 }
@@ -127,14 +127,16 @@ std::size_t end_of_trap(const std::string& text, std::size_t at) {
   return end > at ? end : text.npos;
 }
 
-// The function that has the command at `at`, if only traps call that function; otherwise "".
+// The function that has the command at `at`, if only traps and the last line call that function; otherwise
+// "".
 std::string handler_around(const std::string& text, std::size_t at) {
   const std::string function = function_before(text, at);
   const std::size_t head = text.rfind("()", at);
   if (function.empty() || std::min(text.find("\n}", head), text.find("; }", head)) < at) return {};
   int traps = 0;
   for (const char* start : {"trap ", "trap '", "trap \""}) traps += count_of(start + function, text);
-  return traps > 0 && count_of(function, text) == 1 + traps ? function : "";
+  const int last = int{text.substr(0, text.find_last_not_of('\n') + 1).ends_with('\n' + function)};
+  return traps > 0 && count_of(function, text) == 1 + traps + last ? function : "";
 }
 
 // Such a trap may work for long after the script's last command.
@@ -211,14 +213,16 @@ bool ScriptText::ends_in_forking_setsid() const {
 }
 
 bool ScriptText::releases_only_to_end() const {
-  std::size_t call = text_.find(k_release);
+  const std::string text =
+      count_of(k_release, text_) > 0 ? text_ : ScriptSource(shell_).read_with_libraries();
+  std::size_t call = text.find(k_release);
   // A script that acquires twice may also release in a way that we cannot see.
-  if (call == text_.npos || count_of("RETURN", text_) > 0 || count_of(" acquire ", text_) > 1) return false;
+  if (call == text.npos || count_of("RETURN", text) > 0 || count_of(" acquire ", text) > 1) return false;
   // A subshell in the background may have been given the hold.
-  if (const std::string rest = text_.substr(call); count_of(") &", rest) > count_of(") &&", rest))
+  if (const std::string rest = text.substr(call); count_of(") &", rest) > count_of(") &&", rest))
     return false;
-  while (call != text_.npos && is_on_the_way_out(text_, call)) call = text_.find(k_release, call + 1);
-  return call == text_.npos;
+  while (call != text.npos && is_on_the_way_out(text, call)) call = text.find(k_release, call + 1);
+  return call == text.npos;
 }
 
 bool ScriptText::is_idle_subshell() const {

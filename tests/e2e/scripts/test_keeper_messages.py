@@ -176,3 +176,18 @@ def test_the_last_warning_reaches_a_log_that_the_script_has_opened_after_acquire
     assert shells.finish(script) == 1
     wait_until(lambda: f"process {worker} (" in shells.run(on_local, "cat log").out, what="the warning")
     os.kill(worker, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("start, last, warns", [(". ./lib", ":", True), ('source "$(dirname "$0")/lib" || exit', ":", True),
+                                                ("LIBRARY", "tidy", True), (". ./lib; tidy; trap '' TERM", ":", False)])
+def test_a_trap_from_a_library_that_releases_early(on_local, start, last, warns):
+    library = "tidy() {\n  klock release n 2>/dev/null || :\n}\ntrap tidy TERM\n"
+    job = f'eval "$(klock acquire n)"\n{start.replace("LIBRARY", library)}\necho up; kill $$; read -r x\n{last}\n'
+    script = shells.start(on_local, 'echo "$LIB" >lib; echo "$JOB" >job; exec bash job', env={"LIB": library, "JOB": job})
+    wait_until(lambda: script.out and not shells.keepers(on_local), what="the keeper has ended")
+    assert (shells.finish(script), "a trap has released" in script.err, bool(script.err)) == (0, warns, warns)
+
+
+def test_a_function_in_a_pipeline_that_only_acquires_and_sets_a_trap(on_local):
+    text = "take() {\n  l=$(klock acquire n) && eval \"$l\" || exit\n  trap 'klock release n' EXIT\n}\ntake | cat\necho work"
+    assert "the hold ends at once" in shells.run(on_local, text).err

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
 
+#include "app/sandbox_warning.hpp"
 #include "app/sudo_warning.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
-#include "proc/mounts.hpp"
 #include "store/open.hpp"
 #include "store/unlocked_store.hpp"
 #include "supervise/signals.hpp"
-#include "util/environment.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
@@ -41,16 +40,6 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
                         [say](const Error& error) { say.explain(about({}, error, {})); }});
 }
 
-// Whether the store is in the /tmp or /var/tmp that systemd has made for our service alone.
-bool is_in_private_tmp(const StoreUrl& url) {
-  const auto* const local = std::get_if<LocalUrl>(&url);
-  if (local == nullptr || variable_text("INVOCATION_ID").empty()) return false;
-  std::string path = local->directory;
-  if (!path.starts_with("/tmp") && !path.starts_with("/var/tmp")) return false;
-  while (!path.empty() && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
-  return mount_of(path).value_or(Mount{}).root.find("/systemd-private-") != path.npos;
-}
-
 }  // namespace
 
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
@@ -63,10 +52,12 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);
   // With klock flock the file excludes, wherever the store is.
-  if (subcommand != "flock" && is_in_private_tmp(settings.url))
-    context.say.tell(about({}, "warning: with PrivateTmp, the store excludes nobody outside of this service",
-                           context.store->describe(),
-                           "use the default store, or a directory outside of /tmp and /var/tmp"));
+  if (const auto* const local = std::get_if<LocalUrl>(&settings.url);
+      local != nullptr && subcommand != "flock")
+    if (const std::string warning = warning_of_sandbox(local->directory); !warning.empty())
+      context.say.tell(
+          about({}, warning, context.store->describe(),
+                "use the default store, and let the service write to the host's /run/lock/klock.all"));
   context.settings = std::move(settings);
   return context;
 }

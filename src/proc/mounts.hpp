@@ -19,4 +19,7 @@ struct Mount {
 // The mount that `path` leads to; nullopt: there is no such file, or /proc does not tell.
 std::optional<Mount> mount_of(const std::string& path);
 
+// Whether /proc shows that process `pid` has no mount of the same file system.
+bool lacks_file_system(pid_t pid, const Mount& mount);
+
 }  // namespace klock

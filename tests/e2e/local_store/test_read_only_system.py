@@ -99,3 +99,13 @@ def test_a_service_that_cannot_create_the_common_directory_is_told(host, variabl
     runtime = "/var/lib/work/runtime"
     done = service(host, NOBODY, runtime, env=[("XDG_RUNTIME_DIR", runtime), *variables]).run("run", "n", "true")
     assert (done.status, "other users are not excluded" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+@pytest.mark.parametrize("init, mount, setting", [
+    ("systemd", "mount -t tmpfs none /run", "TemporaryFileSystem"), ("tini", "mount -t tmpfs none /run", ""), ("systemd", ":", ""),
+    ("systemd", "mkdir -p run/systemd/inaccessible/dir; mount --bind run/systemd/inaccessible/dir /run/lock", "InaccessiblePaths")])
+def test_a_service_whose_sandbox_hides_the_default_store_is_told(host, init, mount, setting):
+    (host.work / init).symlink_to("/bin/sh")
+    unit = f"unshare --mount sh -c '{mount}; INVOCATION_ID=1f klock run n true'; exit $?"
+    done = host.root.start_program("unshare", "--pid", "--fork", "--mount-proc", init, "-c", unit)
+    assert (done.wait(), f"with {setting}, the store excludes nobody" in done.err, bool(done.err)) == (0, bool(setting), bool(setting))

@@ -423,7 +423,13 @@ void FlockInvocation::warn_of_foreign_join(const Claim& claim, const Lease& leas
   const Instant now = BootClock::now();
   const Instant limit = std::min(store_deadline(context_.settings), now + (lease.deadline - now) / 4);
   const auto state = context_.store->inspect(claim.lock, limit, {});
-  if (!state || state->holders.empty() || state->holders.front().who.host == claim.who.host) return;
+  if (!state || state->holders.empty()) return;
+  // Containers may have one host name. A line that has locked a file itself does not share the holder's file.
+  const ProcessInfo& holder = state->holders.front().who;
+  const bool is_other_container = !holder.origin.empty() && !claim.who.origin.empty() &&
+                                  holder.origin != claim.who.origin && lock_ &&
+                                  lock_->locker == pid_in_proc();
+  if (holder.host == claim.who.host && !is_other_container) return;
   context_.say.tell(about(request_.name,
                           "warning: this line has inherited the token of " +
                               describe_holder(state->holders.front()) + ", and so runs beside that holder",

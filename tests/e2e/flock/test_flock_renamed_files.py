@@ -6,6 +6,7 @@ import signal
 import pytest
 from support import shells
 from support.flock import await_free, in_store, name_of, script_up
+from support.mounts import need_mount_namespace
 from support.proc import holds_for, wait_until
 
 
@@ -64,3 +65,10 @@ def test_a_path_that_is_a_link_on_this_host_only_gets_a_warning(on_redis):
     other_host.send(signal.SIGTERM)
     other_host.wait()
     assert on_redis.run("flock", path, "true").err == ""
+
+
+def test_a_line_that_joins_with_another_file_in_a_container_of_the_same_name_warns(on_redis):
+    need_mount_namespace()
+    container = "unshare --pid --fork --mount-proc sh -c 'mount -t tmpfs none d; klock flock -n d/f true; exit $?'"
+    done = shells.run(on_redis, f"mkdir d; klock flock -o d/f {container}")
+    assert done.status == 0 and "runs beside that holder" in done.err

@@ -33,6 +33,12 @@ bool has_date_format(const std::string& key) {
          (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
 }
 
+// Whether `key` ends in a date whose month can only be a minute.
+bool has_minute_for_month(const std::string& key) {
+  if (fnmatch("*20[2-9][0-9]-[1-5][0-9]-[0-3][0-9]", key.c_str(), 0) != 0) return false;
+  return key.compare(key.size() - 5, 2, "12") > 0;
+}
+
 // The limit on the length keeps a commit id such as "0000012d" out.
 bool is_period(const std::string& key) {
   return has_item("hourly, daily, nightly, weekly, monthly, quarterly, yearly",
@@ -157,6 +163,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
     warn(
         "the key of --once '" + key + "' has a backslash, and so differs from the same line's key under cron",
         "write \\% only in a crontab");
+  if (has_minute_for_month(key))
+    warn("the key of --once '" + key + "' is no date, and may change each minute",
+         "the month is %m, and not %M");
   if (lacks_its_value(key))
     warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
          "is a variable empty?");
@@ -176,8 +185,8 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (is_recurring(key) && !ttl.given())
     warn("the key of --once '" + key + "' comes round again while its mark lasts", "add the date to it");
   if (const std::string path = unread_markers(context.settings.url); !path.empty())
-    warn("the marks in " + path + " do not count, as HOME or XDG_STATE_HOME leads elsewhere",
-         "give all runs the same variables, or remove that directory");
+    warn("the marks in " + path + " do not count, as the URL, HOME or XDG_STATE_HOME leads elsewhere",
+         "give all runs the same URL and variables, or remove that directory");
 }
 
 void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context) {

@@ -28,8 +28,8 @@ constexpr std::size_t k_longest_listed_key = 1000;
 // A store that is slow or away must not delay the run for the sake of a warning.
 constexpr Duration k_time_for_warning = std::chrono::milliseconds(250);
 
-// A script may take any text for a name, such as that of a file. So only `run` warns of all forms of
-// variables.
+// A script may take any text for a name, such as that of a file. So `acquire` without --for warns only of
+// these forms of variables.
 bool has_braced_variable(const std::string& name) {
   return name.find("${") != std::string::npos || name.find("{{") != std::string::npos;
 }
@@ -154,6 +154,13 @@ void warn_of_missing_part(const std::string& text, const std::string& name, cons
         "is a variable empty?"));
 }
 
+// warn_of_slips_in_name() has the forms with braces.
+void warn_of_variable_in_name(const std::string& name, const Context& context) {
+  if (!has_braced_variable(name) && has_unexpanded_variable(name))
+    context.say.tell(about(name, "warning: the name '" + name + "' contains a variable that was not expanded",
+                           {}, "it is taken as it stands"));
+}
+
 void warn_of_pattern_or_list(const RunRequest& request, const Context& context) {
   const bool is_pattern = request.name.ends_with(":*");
   if (is_pattern || (!request.key && is_list_of_words(request.name)))
@@ -232,6 +239,7 @@ void warn_of_several_names(const AcquireRequest& request, const Context& context
   const auto warn = [&](const std::string& what) {
     context.say.tell(about(request.name, "warning: " + what, {}, "acquire each lock on its own"));
   };
+  warn_of_variable_in_name(request.name, context);
   if (request.name.ends_with('*') || is_list_or_range(request.name))
     return warn("this is taken as one name, and not as a pattern, a list or a range");
   // Hundreds of slots may be taken in a row, and each would read a longer log.
@@ -245,6 +253,8 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
     context.say.tell(about(name, "warning: this lock does not cover '" + item + "', which is in use", {},
                            "wait for each lock on its own"));
   };
+  warn_of_variable_in_name(name, context);
+  warn_of_missing_part(name, name, context);
   const Instant deadline = BootClock::now() + k_time_for_warning;
   if (const std::string item = held_name_in_list(name, context, deadline); !item.empty()) return warn(item);
   const auto items = context.store->list(name + ":*", deadline, {});
@@ -291,8 +301,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     else if (is_in_quotes(value) && value != request.key)
       warn("the quotes are part of " + subject, "remove them on all hosts at once");
   };
-  if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
-    check("the name", request.name);
+  warn_of_variable_in_name(request.name, context);
   warn_of_pattern_or_list(request, context);
   for (const std::string& name : request.also) warn_of_missing_part(name, request.name, context);
   warn_of_slips_in_commands(request, context);

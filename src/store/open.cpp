@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "store/open.hpp"
 
+#include "store/local/directory/lock_directory.hpp"
 #include "store/local/directory/state_directory.hpp"
 #include "store/local/local_store.hpp"
 #include "store/postgres/postgres_store.hpp"
 #include "store/redis/redis_store.hpp"
 #include "store/redlock/redlock_store.hpp"
+
+#include <unistd.h>
 
 namespace klock {
 
@@ -30,7 +33,10 @@ std::optional<Finding> exclusion_gap(const StoreUrl& url) {
 
 std::string unread_markers(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
-  return local != nullptr && local->directory.empty() ? unread_state("/once") : "";
+  if (local == nullptr || !is_default_directory(local->directory)) return {};
+  if (local->directory.empty()) return unread_state("/once");
+  const std::string usual = state_directory() + "/once";
+  return access(usual.c_str(), F_OK) == 0 ? usual : "";
 }
 
 }  // namespace klock

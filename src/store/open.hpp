@@ -21,8 +21,8 @@ Result<std::string> setup_sql(const StoreUrl& url);
 // is found, and for every other kind of store. Creates nothing.
 std::optional<Finding> exclusion_gap(const StoreUrl& url);
 
-// For the default local store: the directory with marks of --once in the user's real home directory, if HOME
-// or XDG_STATE_HOME makes klock use another. Otherwise "".
+// For the locks of the default local store: the user's usual directory with marks of --once, if it exists,
+// but HOME, XDG_STATE_HOME or a directory in the URL makes klock use another. Otherwise "".
 std::string unread_markers(const StoreUrl& url);
 
 }  // namespace klock

@@ -133,7 +133,8 @@ def test_times_of_the_log(on_local):
         assert events(*words) == ["acquired", "released"], words
     assert events("--since", "3600", "--until", "13:01:00", env=after_noon()) == ["acquired", "released"]
     assert events("--since", tomorrow) == []
-    for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("22:00-06:00", True), ("2026-01-01T01:00-05:00", False):
+    for text, is_range in [("10:00-12:00", True), ("10:00-11", True), ("today 3:00 -03:30", True), ("22:00-06:00", True),
+                           ("2026-01-01T01:00-05:00", False), ("2026-01-01 01:00:00-05", False), ("10:00 -0500", False), ("-1h", False)]:
         assert ("for a range" in on_local.run("log", "--since", text).err) == is_range, text
     for words in (["--since", "9.30"], ["--since", "930"], ["--since", "2200"],
                   ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
@@ -380,6 +381,8 @@ def test_a_key_that_nobody_has_expanded_gets_a_warning(on_local, key):
 
 
 @pytest.mark.parametrize("line, words", [("klock run --config <(false) n true", "empty pipe"), ("klock run n -c ''", "-c is empty"),
+                                         ("klock wait backup-", "lack a part"), ("klock wait '$JOB'", "not expanded"),
+                                         ("klock acquire --for 1h '$JOB'", "not expanded"), ("klock run --once 2026-57-31 n true", "%M"),
                                          ("KLOCK_TTL=30000 klock run n true", "KLOCK_TTL: 30000 is taken as seconds"),
                                          ("klock run --config <(echo 'ttl = 30000') n true", "write 30000ms"),
                                          ("KLOCK_TTL=P5M klock run n true", "KLOCK_TTL: P5M is taken as months"),

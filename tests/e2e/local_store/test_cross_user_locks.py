@@ -461,3 +461,9 @@ def test_root_of_a_user_namespace_leaves_roots_directory_to_root(host):
     assert host.nobody.hold("n") and not host.path("/run/lock/klock").exists()
     assert host.root.run("run", "other", "true").status == 0
     assert host.root.run("run", "-n", "n", "true").status == 75
+
+
+def test_the_printed_url_of_the_default_store_warns_of_its_other_marks(host):
+    named = "run", "--url", "local:/run/lock/klock", "--once", "k", "n", "true"
+    assert (host.root.run(*named).err, host.root.run("run", "--once", "k", "n", "true").err) == ("", "")
+    assert "/var/lib/klock/once do not count" in host.root.run(*named).err

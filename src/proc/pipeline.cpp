@@ -14,7 +14,7 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_time_to_rest = std::chrono::milliseconds(100);
+constexpr Duration k_time_to_rest = std::chrono::milliseconds(500);
 
 // Adds the children of `shell` that have `pipe` as their descriptor `near`, and goes on with the pipes that
 // those children have as `far`.
@@ -39,6 +39,27 @@ std::optional<bool> is_unpiped(const ProcessFacts& shell, const ProcessFacts& ch
   return target.starts_with('/') || target == link_target(shell.path(stream));
 }
 
+bool has_later_command(const ProcessFacts& shell, const ProcessFacts& child) {
+  // Process 1 has orphans among its children. Whoever reads the child's output may be waiting for its end.
+  if (shell.pid == 1 || !is_shell(shell) || !is_unpiped(shell, child, "fd/1").value_or(false)) return false;
+  for (const Instant limit = BootClock::now() + k_time_to_rest;;) {
+    const std::string activity = activity_of(shell);
+    const std::vector<ProcessFacts> children = child_processes(shell);
+    auto later = std::ranges::find(children, child.pid, &ProcessFacts::pid);
+    if (later == children.end()) return false;
+    bool is_settled = !activity.empty();
+    while (++later != children.end()) {
+      // A new fork has yet to get its input.
+      const bool is_ready = !later->only_forked || !activity_of(*later).empty();
+      const auto is_apart = is_ready ? is_unpiped(shell, *later, "fd/0") : std::nullopt;
+      if (is_apart == true && !is_background_job(*later, shell)) return true;
+      is_settled &= is_apart.has_value();
+    }
+    if ((is_settled && activity == activity_of(shell)) || BootClock::now() >= limit) return false;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(2), {});
+  }
+}
+
 }  // namespace
 
 std::vector<ProcessFacts> pipeline_partners() {
@@ -60,21 +81,9 @@ std::vector<ProcessFacts> pipeline_partners() {
 }
 
 bool has_gone_on(const ProcessFacts& shell, const ProcessFacts& child) {
-  // Process 1 has orphans among its children. Whoever reads the child's output may be waiting for its end.
-  if (shell.pid == 1 || !is_shell(shell) || !is_unpiped(shell, child, "fd/1").value_or(false)) return false;
-  for (const Instant limit = BootClock::now() + k_time_to_rest;;) {
-    const std::string activity = activity_of(shell);
-    const std::vector<ProcessFacts> children = child_processes(shell);
-    if (children.empty()) return false;
-    const ProcessFacts& last = children.back();
-    if (last.pid == child.pid) {
-      if (!activity.empty() && activity == activity_of(shell)) return false;
-    } else if (!last.only_forked || !activity_of(last).empty()) {  // a new fork has yet to get its input
-      if (const auto is_apart = is_unpiped(shell, last, "fd/0")) return *is_apart;
-    }
-    if (BootClock::now() >= limit) return false;
-    sleep_until(BootClock::now() + std::chrono::milliseconds(2), {});
-  }
+  if (has_later_command(shell, child)) return true;
+  // This comes last, as a shell that is ending shows neither its children nor its streams.
+  return facts_of(shell.pid).value_or(shell).is_exiting || has_ended(shell);
 }
 
 }  // namespace klock

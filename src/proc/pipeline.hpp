@@ -13,9 +13,9 @@ namespace klock {
 // is such a pipe.
 std::vector<ProcessFacts> pipeline_partners();
 
-// Whether the shell has started a command after the pipeline of its `child`, and so does not wait for that
-// child now. Unlike ignored signals, this shows a background job behind any wrapper. Gives a busy shell up
-// to 100 ms to come to rest. False if /proc does not tell.
+// Whether the shell has ended, or has started a command after the pipeline of its `child`, and so does not
+// wait for that child now. Unlike ignored signals, this shows a background job behind any wrapper. Gives a
+// busy shell up to 500 ms to come to rest. False if /proc does not tell.
 bool has_gone_on(const ProcessFacts& shell, const ProcessFacts& child);
 
 }  // namespace klock

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from support import shells
-from support.proc import wait_until
+from support.proc import holds_for, wait_until
 
 CLEAN = 'env -i PATH="$PATH" HOME="$HOME" KLOCK_URL="$KLOCK_URL" KLOCK_TEST_MARK="$KLOCK_TEST_MARK"'
 DROPPED = "env -u KLOCK_TOKEN -u KLOCK_HELD"
@@ -104,6 +104,16 @@ def test_a_contender_in_the_background_waits_for_the_lock(store, text):
     store.let("go")
     wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")
     assert "warning" not in script.err
+
+
+@pytest.mark.parametrize("outer, inner, words", [("n", "run n true", "this run joins"), ("n", "wait n", "holds it already"),
+                                                 ("--slots 1 n", "run --slots 1 n true", "this run joins"),
+                                                 ("n:a", "run --one-of a n true", "this run joins")])
+def test_a_follow_up_waits_until_its_script_waits_for_it(store, outer, inner, words):
+    script = shells.start(store, f"klock run {outer} -c '{DROPPED} timeout 1h klock {inner} & echo up; cat | cat; wait'")
+    wait_until(lambda: script.out, what="it has started")
+    assert holds_for(lambda: not script.err, 1.2)
+    assert shells.finish(script) == 0 and words in script.err
 
 
 def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):

@@ -8,6 +8,7 @@
 #include "util/files/file_limit.hpp"
 #include "util/files/may_access.hpp"
 #include "util/interrupt.hpp"
+#include "util/small_file.hpp"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -91,6 +92,13 @@ std::string target_of(const std::string& path) {
   return target;
 }
 
+// After an empty variable, --outcome-file takes the command as its value. Some file systems show every file
+// as executable, so the content counts too.
+bool is_program(const std::string& path, const struct stat& status) {
+  const std::string start = (status.st_mode & S_IXUSR) != 0 ? read_small_file(path, 4) : "";
+  return start.starts_with("#!") || start.starts_with("\177ELF");
+}
+
 }  // namespace
 
 Status write_outcome(const std::string& path, const std::string& text) {
@@ -103,6 +111,9 @@ Status write_outcome(const std::string& path, const std::string& text) {
   }
   if (!S_ISREG(status.st_mode)) return write_in_place(path, text, 0);
   if (path.starts_with("/dev/fd/") || path.starts_with("/proc/")) return write_in_place(path, text, O_APPEND);
+  if (is_program(path, status))
+    return failure(ErrorKind::system, "the outcome file " + path + " is a program, and is not replaced",
+                   "is the variable after --outcome-file empty?");
   return replace(target_of(path), text, &status);
 }
 

@@ -12,7 +12,7 @@ namespace klock {
 // directly if it cannot be replaced: if it is not a regular file, names an open descriptor (/dev/fd/N), has a
 // second hard link or an ACL, has an owner that we cannot set, or is in a directory that we may not write to.
 // But a regular file that we may not write to is replaced if possible, even if its owner changes. Errors:
-// system.
+// system, also if the file is a program.
 Status write_outcome(const std::string& path, const std::string& text);
 
 }  // namespace klock

@@ -617,3 +617,8 @@ def test_a_small_number_as_once_ttl_in_the_file_gets_a_warning(on_local, tmp_pat
     (tmp_path / "settings.toml").write_text(f"once-ttl = {value}\n")
     done = on_local.run("run", "--config", str(tmp_path / "settings.toml"), "--once", "2026-12-29", "n", "true")
     assert (done.status, "ends after 7s" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+def test_a_script_that_has_become_the_outcome_file_is_kept(on_local):
+    done = shells.run(on_local, "echo '#!/bin/sh' >job; chmod +x job; klock run n --outcome-file $EMPTY ./job true; cat job")
+    assert done.out == "#!/bin/sh\n" and "is a program" in done.err

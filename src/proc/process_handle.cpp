@@ -93,7 +93,9 @@ std::optional<int> ProcessHandle::wait_status() const {
     is_answered = ask();
   }
   if (is_answered && has_status()) return info.exit_code;
-  return zombie && zombie->state == 'Z' ? std::optional(zombie->wait_status) : std::nullopt;
+  // The state is X while the parent is reaping the process.
+  return zombie && (zombie->state == 'Z' || zombie->state == 'X') ? std::optional(zombie->wait_status)
+                                                                  : std::nullopt;
 }
 
 std::string ProcessHandle::program() const {

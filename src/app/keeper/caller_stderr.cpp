@@ -20,6 +20,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <future>
 
@@ -91,6 +92,16 @@ bool reaches_somebody(const Fd& file) {
   return file && !is_null_device(file) && poll(&broken, 1, 0) == 0;
 }
 
+// Whether the process writes to the regular `file` at an offset of its own, as after `exec 2>log`, and so
+// will overwrite what we append.
+bool will_overwrite(pid_t pid, const Fd& file) {
+  struct stat kind {};
+  if (fstat(file.get(), &kind) != 0 || !S_ISREG(kind.st_mode) || !is_stderr_of(pid, file)) return false;
+  const std::string info = read_small_file(in_proc(pid, "fdinfo/2"), 256);
+  const auto flags = info.find("flags:");
+  return flags != info.npos && (std::strtoul(&info[flags + 6], nullptr, 8) & O_APPEND) == 0;
+}
+
 // A line that begins with "klock: " is a valid entry as it is.
 Fd open_system_log() {
   const sockaddr_un address{.sun_family = AF_UNIX, .sun_path = "/dev/log"};
@@ -144,6 +155,9 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
         if (!is_heard && !log) log = open_system_log();
         if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return file;
         write();
+        const auto overwrites = [&](pid_t pid) { return will_overwrite(pid, *file); };
+        if (is_heard && std::ranges::any_of(processes, overwrites))
+          if (const Fd copy = open_system_log(); copy && dup2(copy.get(), STDERR_FILENO) >= 0) write();
         detach_stdio(harmless);
         return file;
       });

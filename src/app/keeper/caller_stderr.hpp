@@ -27,7 +27,8 @@ class CallerStderr {
   // next choices are the inherited standard error, the file that follow() has noted, and the system log.
   // Without these, `write` is not called. Afterwards descriptor 2 points at /dev/null again, or at `harmless`
   // if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if a file system
-  // hangs; that thread may then still call `write` later.
+  // hangs; that thread may then still call `write` later. If the process will overwrite the message,
+  // `write` is called again for the system log.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 

@@ -384,7 +384,7 @@ class Keeper {
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
     work_.close();
-    if (!stop_) stderr_.keep_pipe_of(0);
+    if (!stop_ && (warns_first || work_.listener_to_keep(false) == 0)) stderr_.keep_pipe_of(0);
     if (!warns_first) warn_of_survivors();
     _exit(0);
   }

@@ -135,7 +135,9 @@ class Script final : public KeptWork {
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};
     std::vector<pid_t> pids;
-    for (const ProcessFacts& step : steps_.to_stop()) pids.push_back(step.pid);
+    // A step's own log or pipeline is no place for a message to the script's user.
+    for (const ProcessFacts& step : steps_.to_stop())
+      if (errors_.empty() || link_target(step.path("fd/2")) == errors_) pids.push_back(step.pid);
     return pids;
   }
   pid_t listener_to_keep(bool can_lose_hold) const override { return steps_.listener_to_keep(can_lose_hold); }
@@ -195,6 +197,8 @@ class Script final : public KeptWork {
     if (now < next_check_) return;
     const Duration used = thread_processor_time();
     steps_.record();
+    if (std::string errors = link_target(in_proc(shell_.pid(), "fd/2")); !errors.empty())
+      errors_ = std::move(errors);
     // One check may be slow by chance, as on a busy virtual machine, and must not leave the next steps
     // unseen.
     const Duration cost = thread_processor_time() - used;
@@ -231,6 +235,7 @@ class Script final : public KeptWork {
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
+  std::string errors_;  // the shell's standard error at the last check, as /proc names it
   int acquires_in_a_row_ = 0;
   bool was_released_ = false;  // by `klock release`
   Duration last_cost_{};       // the processor time of the last check

@@ -114,12 +114,13 @@ def test_the_reader_of_a_pipe_hears_of_an_abandoned_worker_and_waits_no_longer(o
     assert (f"process {worker} (sleep) goes on" in script.err) == warns
 
 
-def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local):
+@pytest.mark.parametrize("before, after", [("2>/dev/null", ""), ("", "2>overwritten")])
+def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local, before, after):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log, tempfile.TemporaryDirectory() as dev:
         log.bind(f"{dev}/log")
         log.settimeout(10 * SLOW)
         on_local.through = after_mounts(f"touch {dev}/null && mount --bind /dev/null {dev}/null && mount --rbind {dev} /dev")
-        script_up(on_local, 'exec 2>/dev/null; eval "$(klock acquire n)"; echo up; read -r x')
+        script_up(on_local, f'exec {before}; eval "$(klock acquire n)"; exec {after}; echo up; read -r x')
         on_local.through = []
         assert on_local.run("force-release", "--yes", "n").status == 0
         assert re.match(b"klock: n: .* forced the release", log.recv(4096))
@@ -191,3 +192,12 @@ def test_a_trap_from_a_library_that_releases_early(on_local, start, last, warns)
 def test_a_function_in_a_pipeline_that_only_acquires_and_sets_a_trap(on_local):
     text = "take() {\n  l=$(klock acquire n) && eval \"$l\" || exit\n  trap 'klock release n' EXIT\n}\ntake | cat\necho work"
     assert "the hold ends at once" in shells.run(on_local, text).err
+
+
+def test_a_message_does_not_go_into_the_log_of_a_step(on_local):
+    script = shells.start(on_local, 'eval "$(klock acquire n)"; sleep 1000 >log 2>&1 & echo up; wait')
+    wait_until(lambda: script.out, what="the step runs")
+    shells.await_keeper_check(on_local)
+    script.send(signal.SIGKILL)
+    wait_until(lambda: "its steps are stopped" in script.err, what="the message")
+    assert os.path.getsize(f"{on_local.directory}/log") == 0

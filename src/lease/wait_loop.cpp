@@ -74,7 +74,7 @@ class Wait {
  private:
   using End = std::optional<Result<AcquireResult>>;
 
-  bool is_own() { return policy_.is_own && policy_.is_own(*busy_); }
+  bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
   bool has_awaited_release() const {
     return !policy_.wait && policy_.await_release && policy_.await_release(*busy_);
   }
@@ -166,6 +166,7 @@ class Wait {
 
   // Blocks until it is time for another attempt (nullopt), or returns the result if the wait is over.
   End sleep() {
+    const Instant retry_at = std::min(policy_.limit, busy_->retry_at);
     Instant observe_at = observer_ ? observer_(*busy_) : k_never;
     for (Instant ask_own = policy_.ask_own_from;;) {
       if (BootClock::now() >= ask_own) {
@@ -175,7 +176,6 @@ class Wait {
           return give_up(*busy_);
         }
       }
-      const Instant retry_at = std::min(policy_.limit, busy_->retry_at);
       auto wake = acquisition_.wait_for_change(std::min({retry_at, observe_at, ask_own}), interrupt_);
       if (!wake) {
         if (BootClock::now() >= policy_.limit) return final_attempt();

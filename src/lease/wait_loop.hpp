@@ -54,8 +54,7 @@ struct WaitPolicy {
   // Called when the lock is found busy. Returns true if our own caller holds the lock, so that we would wait
   // for ourselves; the wait then ends with Busy at once. The check is costly, so a waiter makes it only from
   // `ask_own_from` on.
-  // It may move Busy::retry_at up, to be asked again then.
-  std::function<bool(Busy& busy)> is_own = {};
+  std::function<bool(const Busy& busy)> is_own = {};
   Instant ask_own_from{};
 
   // Called whenever the lock is found busy. Returns true if the holder is overdue; the wait then ends with

@@ -401,7 +401,7 @@ std::unique_ptr<Acquisition> Pool::acquire(LockStore& store, Claim claim) {
 }
 
 bool Pool::is_own(const Context& context, Claim claim, SelfDeadlockCheck& check) {
-  if ((is_not_own_ && check.next_check() == k_never) || states_.empty()) return false;
+  if (is_not_own_ || states_.empty()) return false;
   const auto is_ours = [&](const LockState& state, SelfDeadlockCheck& with) {
     claim.lock = state.lock;
     return !is_out_of_service(state) && with.is_in_the_way(context, claim, to_busy(state));

@@ -47,7 +47,7 @@ class Pool {
   std::vector<LockState> states_;                 // of each item at the last poll
   SharedMemory<std::atomic<std::size_t>> asked_;  // an index into `items_`
   bool needs_ages_ = false;                       // for --overdue, every poll reads all items
-  bool is_not_own_ = false;                       // is_own() has said no, which mostly stays true
+  bool is_not_own_ = false;                       // is_own() has said no, which stays true
 };
 
 }  // namespace klock

@@ -6,7 +6,6 @@
 #include "flock/keeper_socket.hpp"
 #include "holder/hold_label.hpp"
 #include "holder/identity.hpp"
-#include "proc/pipeline.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
@@ -117,7 +116,7 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
   state.holders = {*busy.holder};
   if (busy.holder->shares) {
     state.mode = Mode::shared;
-    if (std::exchange(inspected_, claim.lock.key) != claim.lock.key || may_change_) {
+    if (std::exchange(inspected_, claim.lock.key) != claim.lock.key) {
       const Instant deadline = BootClock::now() + k_inspection_time;
       // The queue may be long, and matters only if one of our callers is a holder.
       if (busy.ahead > k_brief_queue && is_held_by_strangers(context, claim.lock, deadline)) return false;
@@ -125,7 +124,6 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
         state = std::move(all->back());
     }
   }
-  gone_on_.reset();
   if (can_join(context, state))
     finding_ = Finding::joinable;
   else if (waits_for_ever(claim, state, count_own(context, state), busy.ahead))
@@ -134,7 +132,6 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
 }
 
 bool SelfDeadlockCheck::is_in_the_way(const Context& context, const LockState& state) {
-  gone_on_.reset();
   if (count_own(context, state) > 0) finding_ = Finding::in_the_way;
   return finding_ != Finding::nothing;
 }
@@ -169,7 +166,7 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
     if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
         was_released(context, state.lock, holder, interrupt_) ||
         may_be_unlocked(state.lock, holder, ancestor->keeper)) {
-      if (!gone_on_) last_unrelated_id_ = holder.id;
+      last_unrelated_id_ = holder.id;
       continue;
     }
     holder_ = holder;
@@ -194,22 +191,7 @@ bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts&
     if (one.pid == holder.pid) break;
     if (is_background_job(one, holder)) return true;
   }
-  return has_script_gone_on(holder.pid);
-}
-
-// Only `run` and `wait` repeat the check, and so notice if the script comes to wait for us after all.
-bool SelfDeadlockCheck::has_script_gone_on(pid_t holder) {
-  const std::vector<ProcessFacts>& line = ancestors();
-  const auto end = std::ranges::find(line, holder, &ProcessFacts::pid);
-  if (end == line.end() || (purpose_ != Purpose::run && purpose_ != Purpose::wait)) return false;
-  for (auto child = line.begin(); child != end && gone_on_ != holder; ++child)
-    if (has_gone_on(*std::next(child), *child)) gone_on_ = holder;
-  may_change_ |= gone_on_.has_value();
-  return gone_on_ == holder;
-}
-
-Instant SelfDeadlockCheck::next_check() const {
-  return may_change_ ? BootClock::now() + std::chrono::seconds(1) : k_never;
+  return false;
 }
 
 bool SelfDeadlockCheck::adopt(const Context& context, std::vector<Claim>& claims) {

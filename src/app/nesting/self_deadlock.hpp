@@ -40,15 +40,11 @@ class SelfDeadlockCheck {
   std::optional<int> report(const Context& context, const std::string& name, bool waits,
                             int busy_status) const;
 
-  // When to call is_in_the_way() again, if only a script's later command has let us wait; otherwise k_never.
-  Instant next_check() const;
-
  private:
   const std::vector<ProcessFacts>& ancestors();
   bool is_held_by_strangers(const Context& context, const LockName& lock, Instant deadline);
   bool can_join(const Context& context, const LockState& state);
   std::size_t count_own(const Context& context, const LockState& state);
-  bool has_script_gone_on(pid_t holder);
   bool is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell);
   std::string remedy(const std::string& name) const;
 
@@ -56,9 +52,6 @@ class SelfDeadlockCheck {
   const Interrupt interrupt_;
   std::vector<ProcessFacts> ancestors_;                 // this process, then its ancestors
   std::optional<std::vector<KnownToken>> lost_tokens_;  // the tokens that our ancestors have and we have not
-  // The holder below which this check has seen a script go on. The script may begin to wait at any moment.
-  std::optional<pid_t> gone_on_;
-  bool may_change_ = false;        // some check has seen that
   std::string last_unrelated_id_;  // the id of the last hold that was found not to be ours
   std::string inspected_;          // the key of the last lock whose holders we asked the store for
   enum class Finding { nothing, joinable, in_the_way } finding_ = Finding::nothing;

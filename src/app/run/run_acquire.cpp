@@ -74,12 +74,9 @@ class LockWait {
   WaitPolicy make_policy() {
     WaitPolicy policy = wait_policy(run_.settings, run_.begun);
     run_.fallback.observe(policy);
-    policy.is_own = [this](Busy& busy) {
-      const bool is_own = pool_ != nullptr
-                              ? pool_->is_own(run_.context(), asked_claim(), self_deadlock_)
-                              : self_deadlock_.is_in_the_way(run_.context(), asked_claim(), busy);
-      busy.retry_at = std::min(busy.retry_at, self_deadlock_.next_check());
-      return is_own;
+    policy.is_own = [this](const Busy& busy) {
+      if (pool_ != nullptr) return pool_->is_own(run_.context(), asked_claim(), self_deadlock_);
+      return self_deadlock_.is_in_the_way(run_.context(), asked_claim(), busy);
     };
     policy.is_overdue = [this](Busy& busy) {
       if (pool_ != nullptr) return pool_->is_overdue(run_.context(), run_.request.mode, overdue_, busy);

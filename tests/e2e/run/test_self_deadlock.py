@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from support import shells
-from support.proc import holds_for, wait_until
+from support.proc import wait_until
 
 CLEAN = 'env -i PATH="$PATH" HOME="$HOME" KLOCK_URL="$KLOCK_URL" KLOCK_TEST_MARK="$KLOCK_TEST_MARK"'
 DROPPED = "env -u KLOCK_TOKEN -u KLOCK_HELD"
@@ -83,19 +83,10 @@ def test_wait_does_not_wait_for_its_caller(store, before):
     assert done.status == 75 and "holds it already" in done.err
 
 
-@pytest.mark.parametrize("shell", shells.POSIX)
-def test_the_rest_of_a_pipeline_is_no_later_command(on_local, shell):
-    lines = ["klock wait n | cat", "klock wait n >/dev/null | sleep 0.3", "klock wait n | sleep 0.3 </dev/null", "klock wait n | (cat; :)"]
-    done = shells.run(on_local, 'eval "$(klock acquire n)"; ' + "; ".join(lines), shell)
-    assert done.err.count("holds it already") == len(lines)
-
-
 @pytest.mark.parametrize("text", [
     f'eval "$(klock acquire n)"; {CLEAN} klock run -v n echo second & WORK',
     'eval "$(klock acquire n)"; klock wait -v n && echo second & WORK',
     f"klock run n -c '{DROPPED} setsid klock run -v n echo second & WORK'",
-    'eval "$(klock acquire n)"; timeout 1h sh -c "klock wait -v n && echo second" & (WORK); :',
-    f"klock run n -c '{DROPPED} timeout 1h klock run -v n echo second & (WORK); :'",
     '(until test -e held; do sleep 0.02; done; env --default-signal klock run -v n echo second) &'
     ' eval "$(klock acquire n)"; touch held; WORK'])
 def test_a_contender_in_the_background_waits_for_the_lock(store, text):
@@ -103,17 +94,6 @@ def test_a_contender_in_the_background_waits_for_the_lock(store, text):
     wait_until(lambda: "waiting for" in script.err, what="it waits")
     store.let("go")
     wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")
-    assert "warning" not in script.err
-
-
-@pytest.mark.parametrize("outer, inner, words", [("n", "run n true", "this run joins"), ("n", "wait n", "holds it already"),
-                                                 ("--slots 1 n", "run --slots 1 n true", "this run joins"),
-                                                 ("n:a", "run --one-of a n true", "this run joins")])
-def test_a_follow_up_waits_until_its_script_waits_for_it(store, outer, inner, words):
-    script = shells.start(store, f"klock run {outer} -c '{DROPPED} timeout 1h klock {inner} & echo up; cat | cat; wait'")
-    wait_until(lambda: script.out, what="it has started")
-    assert holds_for(lambda: not script.err, 1.2)
-    assert shells.finish(script) == 0 and words in script.err
 
 
 def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
@@ -123,7 +103,7 @@ def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
 
 @pytest.mark.parametrize("start", ["timeout 1h", "env --default-signal"])
 def test_a_follow_up_that_joins_although_its_tokens_are_unset_says_so(store, start):
-    done = shells.run(store, f"klock run n bash -c '{DROPPED} {start} klock run n true & wait'")
+    done = shells.run(store, f"klock run n bash -c '{DROPPED} {start} klock run n touch go & {UNTIL_GO}; wait'")
     assert done.status == 0 and "KLOCK_HELD is unset, but this run joins" in done.err
 
 

@@ -163,21 +163,29 @@ std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<Proces
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time) {
   std::vector<ProcessFacts> workers = search();
+  std::set<pid_t> known;
+  const auto may_go_on = [&](const ProcessFacts& one) { return is_exempt(facts_of(one.pid).value_or(one)); };
   std::set<pid_t> ended;
   for (const Instant limit = BootClock::now() + time;;) {
     const std::size_t ended_before = ended.size();
     std::erase_if(workers, [&](const ProcessFacts& one) {
+      known.insert(one.pid);
       if (has_ended(one)) ended.insert(one.pid);
-      return ended.contains(one.pid) || is_exempt(facts_of(one.pid).value_or(one));
+      return ended.contains(one.pid) || may_go_on(one);
     });
     const Instant now = BootClock::now();
-    if (workers.empty() && ended.size() > ended_before && now < limit + k_time_to_end)
+    if (workers.empty() && ended.size() > ended_before) {
       workers = search();
-    else if (workers.empty() || now >= limit)
+      if (now >= limit + k_time_to_end) break;
+    } else if (workers.empty() || now >= limit) {
       return workers;
-    else
+    } else {
       those_that_live_on(workers, std::chrono::milliseconds(20));
+    }
   }
+  // On a busy host each successor may end before the search returns. The work goes on all the same.
+  std::erase_if(workers, [&](const ProcessFacts& one) { return known.contains(one.pid) || may_go_on(one); });
+  return workers;
 }
 
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {

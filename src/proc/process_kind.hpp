@@ -87,7 +87,7 @@ inline constexpr Duration k_time_for_tail = std::chrono::seconds(2);
 // Waits up to `time` for the processes that `search` finds to end, and returns the rest without those that
 // are `is_exempt`. The test gets fresh facts each time, as a young process may have yet to execute nohup(1)
 // or setsid(1). When the last process has ended, the search is repeated, as that process may have a
-// successor.
+// successor. A successor that is found after the time counts even if it has ended meanwhile.
 std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time = k_time_to_end);

@@ -35,7 +35,7 @@ class AttemptRule {
     memory.fence = draft_.header().fence;
     memory.first_expiry = first_expiry().value_or(Time());
     if (!is_reclaimed_) memory.reclaim_end = reclaim_end_;
-    if (holds) memory.other_holders = draft_.holds().size() - 1;
+    if (holds) memory.other_holders = draft_.count_holders() - 1;
     Change change = draft_.finish(holds);
     change.new_fence = new_fence_;
     return {std::move(reply), std::move(change), std::move(memory)};

@@ -72,6 +72,10 @@ std::vector<const Entry*> Draft::holds() const {
   return select([](const Entry& entry) { return entry.occupies(); });
 }
 
+std::size_t Draft::count_holders() const {
+  return select([](const Entry& entry) { return entry.occupies() || entry.state == State::joined; }).size();
+}
+
 std::vector<const Entry*> Draft::waiters() const {
   return select([](const Entry& entry) { return entry.state == State::waiting; });
 }

@@ -41,6 +41,7 @@ class Draft {
   std::vector<const Entry*> holds() const;    // see Entry::occupies(); in the order of their fences
   std::vector<const Entry*> waiters() const;  // in the order of the queue
   std::vector<const Entry*> joined_to(const Entry& hold) const;
+  std::size_t count_holders() const;  // the holds, and the runs that have joined them
   // When the hold ends without a renewal.
   Time end_of(const Entry& hold) const;
   Holder holder_of(const Entry& hold) const;

@@ -315,3 +315,12 @@ def test_the_holders_of_many_locks_leave_connections_free(on_postgres, postgres)
     wait_until(lambda: postgres.sessions() <= 6, what="two thirds of the limit")
     assert holds_for(lambda: all(holder.status is None for holder in holders), 3 * SLOW), "all leases are renewed"
     assert on_postgres.run("force-release", "--yes", "n11").status == 0 and holders[-1].wait() == 79
+
+
+def test_joined_runs_leave_connections_free(on_postgres, postgres):
+    postgres.psql("ALTER ROLE app CONNECTION LIMIT 9")
+    outer = shells.hold(on_postgres, "n")
+    joined = [on_postgres.hold("n", "--ttl", f"{3 * SLOW}s", env={"KLOCK_TOKEN": outer.token}) for _ in range(12)]
+    wait_until(lambda: postgres.sessions() <= 4, what="a third of the limit, and a renewal")
+    assert holds_for(lambda: all(run.status is None for run in joined), 3 * SLOW), "all leases are renewed"
+    assert on_postgres.run("force-release", "--yes", "n").status == 0 and joined[-1].wait() == 79

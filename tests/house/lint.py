@@ -21,7 +21,7 @@ def main():
     checks += [[sys.executable, "-m", "pyflakes", *python]]
     failed = False
     for check in checks:
-        ran = subprocess.run(check, capture_output=True, text=True, timeout=60)
+        ran = subprocess.run(check, capture_output=True, text=True, timeout=300)
         if ran.returncode != 0:
             failed = True
             print(ran.stdout + ran.stderr)

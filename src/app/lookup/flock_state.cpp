@@ -80,8 +80,8 @@ std::vector<FileLockUser> locks_with_users(const std::string& path, Descriptors 
     else if (user.fd >= 0 && user.pid == user.lock.locker)
       *known = user;
   };
-  const auto listed = listed_locks(ours.file);
-  if (ours.file.empty() || (listed && listed->empty() && shows_all_locks())) return found;
+  const auto listed = shows_all_locks() ? listed_locks(ours.file) : std::nullopt;
+  if (ours.file.empty() || (listed && listed->empty())) return found;
   for (const FileLockUser& user : find_users(ours.file, which)) add(user);
   // A lock may have ended during the search.
   for (const FileLock& lock : listed_locks(ours.file).value_or(std::vector<FileLock>()))

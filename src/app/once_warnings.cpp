@@ -155,8 +155,7 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   const Setting<Duration>& ttl = context.settings.once_ttl;
   if (has_date_format(key))
     warn("the key of --once '" + key + "' is a format, and so never changes", "use $(date +FORMAT)");
-  if (has_item("yesterday, HEAD, {date}, #{date}, <date>", key) || fnmatch("$[1-9]", key.c_str(), 0) == 0 ||
-      fnmatch("@[A-Z]*@", key.c_str(), 0) == 0)
+  if (has_item("yesterday, HEAD, {date}, #{date}, <date>", key) || fnmatch("@[A-Z]*@", key.c_str(), 0) == 0)
     warn("--once takes '" + key + "' as a key that never changes", "give the value that it stands for");
   // cron takes the backslash out of `date "+\%F"`, but a shell does not.
   if (fnmatch(R"(*\\20[2-9][0-9]*)", key.c_str(), 0) == 0)

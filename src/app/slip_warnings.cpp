@@ -147,7 +147,8 @@ bool lacks_last_part(const std::string& name) {
 }
 
 void warn_of_missing_part(const std::string& text, const std::string& name, const Context& context) {
-  if (lacks_last_part(text) || text.starts_with(':'))
+  if (lacks_last_part(text) || text.starts_with(':') ||
+      fnmatch("*[[:alnum:]][-_][.:][[:alnum:]]*", text.c_str(), 0) == 0)
     context.say.tell(about(
         name,
         "warning: '" + text + "' seems to lack a part, so the lock may differ from that of other starts", {},

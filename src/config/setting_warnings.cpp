@@ -41,8 +41,8 @@ void warn_of_months(const RawValues& values, Settings& settings) {
 
 // The lease of `SET ... PX 30000` is in milliseconds, and so are the timeouts of most clients. Whole hours
 // are meant as they stand.
-void warn_of_milliseconds(const RawValues& values, Settings& settings) {
-  const auto check = [&](const char* name, const Setting<Duration>& setting, unsigned round) {
+void warn_of_milliseconds(const RawValues& values, std::string_view subcommand, Settings& settings) {
+  const auto check = [&](const char* name, const auto& setting, unsigned round) {
     const auto given = values.find(name);
     if (given == values.end()) return;
     const std::string& text = given->second.value;
@@ -51,6 +51,10 @@ void warn_of_milliseconds(const RawValues& values, Settings& settings) {
                                   " is taken as seconds; write " + text + "ms or " + text + "s");
   };
   check("ttl", settings.ttl, 5000);
+  check("min-hold", settings.min_hold, 5000);
+  check("max-hold", settings.max_hold, 5000);
+  // A line from flock(1) has always meant seconds.
+  if (subcommand != "flock") check("wait", settings.wait, 5000);
   check("store-timeout", settings.store_timeout, 500);
 }
 
@@ -122,11 +126,12 @@ void warn_of_settings(const RawValues& flags, const RawValues& values, std::stri
                       Settings& settings) {
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
-  if (settings.prefix.origin != Origin::hold && settings.prefix.value.starts_with(':'))
+  if (settings.prefix.origin != Origin::hold &&
+      (settings.prefix.value.starts_with(':') || settings.prefix.value.ends_with("-:")))
     settings.warnings.push_back("warning: " + settings.prefix.source() + ": the prefix '" +
                                 settings.prefix.value + "' seems to lack a part; is a variable empty?");
   warn_of_months(values, settings);
-  warn_of_milliseconds(values, settings);
+  warn_of_milliseconds(values, subcommand, settings);
   warn_of_cross_user_directory(settings);
   warn_of_default_database(settings);
   if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))

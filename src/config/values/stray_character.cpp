@@ -126,7 +126,8 @@ bool has_unexpanded_variable(std::string_view text) {
   // A dollar within a word may be part of a name, as in that of Java's Outer$inner.
   const bool begins_word =
       next != ' ' && (dollar == 0 || std::isalnum(static_cast<unsigned char>(text[dollar - 1])) == 0);
-  return (begins_word && next >= 'a' && next <= 'z') || next == '{' || next == '(' ||
+  const bool is_argument = dollar + 2 == text.size() && next >= '1' && next <= '9';
+  return (begins_word && ((next >= 'a' && next <= 'z') || is_argument)) || next == '{' || next == '(' ||
          (next >= 'A' && next <= 'Z') || text.find("{{") != text.npos || std::ranges::count(text, '`') >= 2;
 }
 

@@ -201,6 +201,9 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
     ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
     ("db\u2011backup true", "typographic dash"), ("backup- true", "lack a part"), ("deploy:null true", "lack a part"),
+    ("orders-.csv true", "lack a part"), ("--prefix app-: n true", "lack a part"), ("__init__.py true", ""), ("Db::Import true", ""),
+    ("import:$1 true", "not expanded"), ("Outer$1 true", ""), ("-w 30000 n true", "write 30000ms"), ("--max-hold 60000 n true", "write 60000ms"),
+    ("--min-hold 5000 n true", "write 5000ms"),
     ("backup_ true", "lack a part"), ("/bin/true test x", "was taken as the lock's name"),
     (":import true", "lack a part"), ("--key lock: n true", "lack a part"), ("--also account: n true", "lack a part"),
     ("c++- true", ""), ("--ttl 3600 n true", ""), ("--one-of 0-3 n env GPU= true", "single quotes"), ("n env GPU= true", ""),
@@ -301,7 +304,7 @@ def test_a_wait_for_the_name_of_a_pool_gets_a_warning(store):
     ("--unless", "$CHECK", "an empty variable"), ("--unless", "${CHECK}", "an empty variable"), ("--unless", "$SET", ""),
     ("--unless", "test -f $OUT", "an empty variable"), ("--unless", "[ -s ${OUT} ]", "an empty variable"),
     ("--unless", "test -f $SET", ""), ("--unless", 'test -f "$OUT"', ""), ("--unless", "test -z $FORCE", ""),
-    ("--unless", "$SUDO false", ""), ("--once", "HEAD", "never changes"), ("--once", "$1", "never changes"),
+    ("--unless", "$SUDO false", ""), ("--once", "HEAD", "never changes"), ("--once", "$1", "not expanded"),
     ("--once", "@DATE@", "never changes"), ("--once", "{date}", "never changes")])
 def test_a_value_that_skips_the_job_for_ever_gets_a_warning(on_local, option, value, warning):
     done = on_local.run("run", option, value, "n", "true", env={"SET": "false"})

@@ -39,7 +39,8 @@ bool await_keeper_of_ended_script(const Busy& busy) {
     return false;
   const Instant limit = BootClock::now() + k_time_for_release;
   for (const pid_t keeper : all_keepers())
-    if (has_hold_label(keeper, busy.holder->id)) return await_end_of_label(keeper, busy.holder->id, limit);
+    for (const std::string& id : {busy.holder->id, id_for_deferred_release(busy.holder->id)})
+      if (has_hold_label(keeper, id)) return await_end_of_label(keeper, id, limit);
   return false;
 }
 

@@ -34,6 +34,11 @@ inline std::string id_for_keeper_guard(std::string_view id) {
   return "keeper-guard-" + std::string(id);
 }
 
+// A keeper has this label while it keeps a hold whose `klock release` has returned already.
+inline std::string id_for_deferred_release(std::string_view id) {
+  return "deferred-" + std::string(id);
+}
+
 // The keepers that /proc shows. Reads all of /proc.
 std::vector<pid_t> all_keepers();
 // The ids in the hold labels of all keepers that we may inspect. Reads all of /proc.

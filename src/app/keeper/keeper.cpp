@@ -205,7 +205,10 @@ class Keeper {
   // KeptWork::prepare_release() asks for a stop. A shell's trap may ask for the release while the step that
   // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
   void on_release(const std::string& why) {
-    if (!stop_ && !work_.prepare_release([this] { hold_label_.reset(); })) release_and_exit(why);
+    const auto answer = [this] {
+      hold_label_ = label_hold(id_for_deferred_release(options_.claim.token.id()));
+    };
+    if (!stop_ && !work_.prepare_release(answer)) release_and_exit(why);
     if (!stop_)
       stop(why);
     else

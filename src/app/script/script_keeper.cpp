@@ -173,7 +173,7 @@ class Script final : public KeptWork {
   }
 
   bool needs_lock() {
-    if (notices_.has_arrived()) return steps_.prepare_release([] {});
+    if (notices_.has_arrived()) return steps_.prepare_release({});
     if (!shell_.has_ended()) {
       steps_.record();
       return true;

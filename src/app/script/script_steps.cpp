@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/script_steps.hpp"
 
+#include "app/script/script_text.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -11,6 +12,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -27,6 +29,10 @@ std::vector<ProcessFacts> without_our_callers(std::vector<ProcessFacts> children
     std::erase_if(children,
                   [&](const ProcessFacts& child) { return child.pid == caller.pid && !is_klock(child); });
   return children;
+}
+
+bool is_release(const ProcessFacts& process) {
+  return is_klock(process) && std::ranges::count(process.words(), "release") > 0;
 }
 
 // Groups children of one shell, which are in the order of their birth, into pipelines.
@@ -108,16 +114,52 @@ bool ScriptSteps::may_have_left_work() const {
 
 bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   find_interrupted(children());
+  std::erase_if(interrupted_, has_ended);
   // A release beside a step that the shell is reading may come from the loop or from a trap. Only the way in
   // which the script goes on tells them apart, so the lock stays until then.
   if (last_shell_.catches(SIGTERM) && !std::ranges::all_of(read_steps_, has_ended)) {
-    answer();
+    if (answer) answer();
     await_end_of_trap();
     if (shell_.has_ended() && shell_.wait_status() != 0)
       interrupted_.insert(interrupted_.end(), read_steps_.begin(), read_steps_.end());
+  } else if (answer && interrupted_.empty() && young_orphans().empty()) {
+    await_end_beside_young_steps(answer);
   }
   std::erase_if(interrupted_, has_ended);
   return is_releasing_ = !interrupted_.empty() || !young_orphans().empty();
+}
+
+// The steps for which the shell may have waited between two checks. A reader of a pipe ends with its writer,
+// and a background job with an output of its own is probably a service.
+std::vector<ProcessFacts> ScriptSteps::young_steps() const {
+  const ino_t own_input = pipe_at(last_shell_.path("fd/0"));
+  std::vector<ProcessFacts> steps = children_and_orphans();
+  std::erase_if(steps, [&](const ProcessFacts& one) {
+    const ino_t input = pipe_at(one.path("fd/0"));
+    return one.started + k_longest_doubt < checked_at_ || may_outlive_hold(one) ||
+           (input != 0 && input != own_input) ||
+           (is_background_job(one, last_shell_) &&
+            !is_same_inode(one.path("fd/2"), last_shell_.path("fd/2"))) ||
+           std::ranges::any_of(all_descendants(one.pid), is_release) || has_ended(one);
+  });
+  return steps;
+}
+
+// A trap may have interrupted a step before our first look at it. If the script is about to end anyway, its
+// end tells whether that has happened, just as it does without a release.
+void ScriptSteps::await_end_beside_young_steps(const std::function<void()>& answer) {
+  const auto shell = shell_.has_ended() ? std::nullopt : facts_of(shell_.pid());
+  // The end of process 1 would kill the keeper before its release.
+  if (!shell || shell->pid == 1 || !(shell->catches(SIGTERM) || last_shell_.catches(SIGTERM))) return;
+  const std::vector<ProcessFacts> young = young_steps();
+  if (young.empty() || !ScriptText(*shell).releases_only_to_end()) return;
+  answer();
+  await_end_of_trap();
+  if (!shell_.has_ended()) return;
+  all_at_last_check_.insert(all_at_last_check_.end(), young.begin(), young.end());
+  on_shell_end();
+  interrupted_ = awaited_;
+  immune_.clear();  // after a release they are named, but keep no lock
 }
 
 std::vector<ProcessFacts> ScriptSteps::children() const {
@@ -365,24 +407,28 @@ void ScriptSteps::await_tails() {
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 
-void ScriptSteps::await_end_of_trap() const {
-  const Instant begun = BootClock::now();
-  if (shell_.has_ended()) return;
+// Leaves out the processes from before the hold, and those of an inner klock.
+std::vector<ProcessFacts> ScriptSteps::children_and_orphans() const {
   std::vector<ProcessFacts> steps = children();
-  std::vector<ProcessFacts> releases = steps;
-  std::erase_if(releases, [](const ProcessFacts& one) {
-    return !is_klock(one) || std::ranges::count(one.words(), "release") == 0;
-  });
   std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
   steps = outside_inner_runs(std::move(steps));
   std::erase_if(steps,
                 [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
+  return steps;
+}
+
+void ScriptSteps::await_end_of_trap() const {
+  const Instant begun = BootClock::now();
+  if (shell_.has_ended()) return;
+  std::vector<ProcessFacts> releases = children();
+  std::erase_if(releases, std::not_fn(is_release));
+  const std::vector<ProcessFacts> steps = children_and_orphans();
   Instant limit = begun + k_longest_trap;
   while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit) {
     // In an outage, the trap's `klock release` takes seconds.
     if (!std::ranges::all_of(releases, has_ended))
       limit = std::min(BootClock::now() + k_longest_trap, begun + k_longest_release);
-    sleep_until(BootClock::now() + std::chrono::milliseconds(10), {});
+    sleep_until(BootClock::now() + std::chrono::milliseconds(10), Interrupt{shell_.fd()});
   }
 }
 

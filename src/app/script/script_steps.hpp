@@ -39,8 +39,8 @@ class ScriptSteps {
   bool may_have_left_work() const;  // see KeptWork
 
   // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
-  // be stopped first. to_stop() then returns only those. If the shell is reading a step's output, calls
-  // `answer` and then await_end_of_trap().
+  // be stopped first. to_stop() then returns only those. If only the script's end can tell that, calls
+  // `answer` and then await_end_of_trap(). `answer` is empty if the caller cannot let `klock release` return.
   bool prepare_release(const std::function<void()>& answer);
   bool is_releasing() const { return is_releasing_; }
 
@@ -68,6 +68,9 @@ class ScriptSteps {
   };
 
   std::vector<ProcessFacts> children() const;
+  std::vector<ProcessFacts> children_and_orphans() const;
+  std::vector<ProcessFacts> young_steps() const;
+  void await_end_beside_young_steps(const std::function<void()>& answer);
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
   bool was_shell_killed() const;  // false if on_shell_end() has not learnt the status

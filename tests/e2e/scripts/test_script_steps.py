@@ -229,6 +229,26 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
     os.kill(service, signal.SIGKILL)
 
 
+@pytest.mark.parametrize("shell, text", [("bash", "trap 'klock release n' EXIT; read x; {}"),
+                                         ("bash", "trap 'timeout 60 klock release n' EXIT; read x; {} | cat"),
+                                         ("dash", "trap 'klock release n; exit 143' TERM; read x; {} & wait")])
+def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_trap(store, shell, text):
+    step = write_step(store, first="echo $$ >early.pid; kill $PPID")
+    script = start(store, "echo up; " + text.format(step), shell=shell)
+    wait_until(lambda: script.out, what="held")
+    script.popen.stdin.close()
+    waiter = store.next_holder_sees(pid_in(store, "early.pid"))
+    assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
+def test_a_young_job_of_a_successful_script_outlives_the_release_in_a_trap(store):
+    script = start(store, f"trap 'klock release n' EXIT; timeout 1000 {write_step(store)} >log 2>&1 &")
+    assert script.wait() == 0
+    wait_until(lambda: not shells.keepers(store), what="the keeper has ended")
+    assert store.is_free("n") and alive(pid_in(store, "step.pid"))
+    os.kill(pid_in(store, "step.pid"), signal.SIGKILL)
+
+
 def test_the_keeper_watches_each_step_for_the_start_of_the_next(on_local):
     """Otherwise a step would be unknown for up to a second, and could outlive the release in a trap."""
     script = start(on_local, f"trap 'klock release n' EXIT; {write_step(on_local, 'first')}; {write_step(on_local)}")

@@ -48,6 +48,12 @@ bool is_stderr_of(pid_t pid, const Fd& file) {
   return order < 0 ? !S_ISFIFO(ours.st_mode) && !S_ISSOCK(ours.st_mode) : order == 0;
 }
 
+// The flags of open(2) in an fdinfo text.
+std::optional<unsigned long> open_flags_in(const std::string& info) {
+  const auto at = info.find("flags:");
+  return at == info.npos ? std::nullopt : std::optional(std::strtoul(&info[at + 6], nullptr, 8));
+}
+
 // A daemon that has no use for its standard error must not swallow a message that the caller could get.
 bool is_null_device(const Fd& file) {
   struct stat info {};
@@ -59,9 +65,7 @@ bool is_null_device(const Fd& file) {
 // file's identity come from one read, because the process may change its descriptor at any time.
 Fd open_as_described(const Fd& place, const std::string& info) {
   if (!place || is_null_device(place)) return {};
-  const auto flags = info.find("flags:");
-  if (flags == std::string::npos || (std::strtoul(&info[flags + 6], nullptr, 8) & O_ACCMODE) == O_RDONLY)
-    return {};
+  if ((open_flags_in(info).value_or(O_RDONLY) & O_ACCMODE) == O_RDONLY) return {};
   const std::string number = std::to_string(place.get());
   if (file_of(info) != file_of(read_small_file("/proc/self/fdinfo/" + number, 256))) return {};
   return Fd(::open(("/proc/self/fd/" + number).c_str(), k_for_messages));
@@ -98,8 +102,7 @@ bool will_overwrite(pid_t pid, const Fd& file) {
   struct stat kind {};
   if (fstat(file.get(), &kind) != 0 || !S_ISREG(kind.st_mode) || !is_stderr_of(pid, file)) return false;
   const std::string info = read_small_file(in_proc(pid, "fdinfo/2"), 256);
-  const auto flags = info.find("flags:");
-  return flags != info.npos && (std::strtoul(&info[flags + 6], nullptr, 8) & O_APPEND) == 0;
+  return (open_flags_in(info).value_or(O_APPEND) & O_APPEND) == 0;
 }
 
 // A line that begins with "klock: " is a valid entry as it is.
@@ -143,7 +146,11 @@ CallerStderr::CallerStderr() {
 
 void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
                          Instant deadline) {
-  const auto task = std::make_shared<std::packaged_task<Shared()>>(
+  struct Written {
+    Shared file;
+    off_t unsafe_offset = -1;
+  };
+  const auto task = std::make_shared<std::packaged_task<Written()>>(
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
        original = original_, path = log_path_, info = log_info_, harmless] {
         Shared file = open_stderr(processes, inherited);
@@ -153,21 +160,36 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
         const bool is_heard = file && reaches_somebody(*file);
         Fd log = is_heard ? Fd() : open_log(path, info);
         if (!is_heard && !log) log = open_system_log();
-        if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return file;
-        write();
+        if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return Written{file};
         const auto overwrites = [&](pid_t pid) { return will_overwrite(pid, *file); };
-        if (is_heard && std::ranges::any_of(processes, overwrites))
-          if (const Fd copy = open_system_log(); copy && dup2(copy.get(), STDERR_FILENO) >= 0) write();
+        const bool is_unsafe = is_heard && std::ranges::any_of(processes, overwrites);
+        const off_t offset = is_unsafe ? lseek(file->get(), 0, SEEK_END) : -1;
+        write();
+        if (const Fd copy = is_unsafe ? open_system_log() : Fd();
+            copy && dup2(copy.get(), STDERR_FILENO) >= 0)
+          write();
         detach_stdio(harmless);
-        return file;
+        return Written{file, offset};
       });
-  std::future<Shared> written = task->get_future();
+  std::future<Written> written = task->get_future();
   const auto perform = [task] { (*task)(); };
   Thread thread;
   if (thread.start(perform) != 0) perform();  // the local store must work without threads
   thread.detach();
   if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
-  if (Shared file = written.get(); keep) kept_ = std::move(file);
+  if (!keep) return;
+  Written result = written.get();
+  kept_ = std::move(result.file);
+  if (!first_offset_) first_offset_ = result.unsafe_offset;
+}
+
+bool CallerStderr::was_overwritten() const {
+  if (!kept_ || !first_offset_ || *first_offset_ < 0) return false;
+  constexpr std::string_view k_start = "klock: ";
+  const Fd file(::open(("/proc/self/fd/" + std::to_string(kept_->get())).c_str(),
+                       O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  std::string start(k_start.size(), '\0');
+  return pread(file.get(), start.data(), start.size(), *first_offset_) >= 0 && start != k_start;
 }
 
 void CallerStderr::keep_pipe_of(pid_t process) {

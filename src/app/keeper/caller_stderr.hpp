@@ -11,6 +11,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,9 @@ class CallerStderr {
   // `write` is called again for the system log.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
+  // Whether the process has overwritten the first message that was written with `keep`. Blocks if the file
+  // system hangs.
+  bool was_overwritten() const;
 
   // Keeps the current standard error of `process` open if that is a pipe, so that the pipe's reader still
   // gets a message after the process has ended. Call it regularly. The pid 0 closes the pipe.
@@ -55,6 +59,7 @@ class CallerStderr {
   // Set otherwise. It leads to the inherited standard error, but does not count as a writer of a pipe.
   std::shared_ptr<const FileReference> original_;
   Shared kept_;
+  std::optional<off_t> first_offset_;  // of the first message with `keep`; -1 if nobody will overwrite it
   std::string log_path_;
   std::string log_info_;  // the fdinfo text of the descriptor that had that path
 };

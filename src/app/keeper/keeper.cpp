@@ -389,6 +389,7 @@ class Keeper {
     work_.close();
     if (!stop_ && (warns_first || work_.listener_to_keep(false) == 0)) stderr_.keep_pipe_of(0);
     if (!warns_first) warn_of_survivors();
+    if (stderr_.was_overwritten()) tell(why_, {});
     _exit(0);
   }
 

@@ -201,3 +201,14 @@ def test_a_message_does_not_go_into_the_log_of_a_step(on_local):
     script.send(signal.SIGKILL)
     wait_until(lambda: "its steps are stopped" in script.err, what="the message")
     assert os.path.getsize(f"{on_local.directory}/log") == 0
+
+
+@pytest.mark.parametrize("redirection, trap", [(">", "seq 1000"), (">", ":"), (">>", "seq 1000")])
+def test_the_reason_for_a_stop_stands_once_in_a_log_that_was_opened_later(on_local, redirection, trap):
+    script = shells.start(on_local, f"""eval "$(klock acquire n)"; trap '{trap}; exit 1' TERM
+                                        exec 3>&1 {redirection}log 2>&1; echo up >&3; while :; do read -t 0.05 x; done""")
+    wait_until(lambda: script.out, what="held")
+    assert (on_local.run("force-release", "--yes", "n").status, script.wait()) == (0, 1)
+    wait_until(lambda: not shells.keepers(on_local), what="the keeper has ended")
+    with open(f"{on_local.directory}/log") as log:
+        assert log.read().count("forced the release") == 1

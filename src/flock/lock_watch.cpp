@@ -4,6 +4,7 @@
 #include "flock/keeper_socket.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/abstract_socket.hpp"
+#include "util/interrupt.hpp"
 
 #include <linux/magic.h>
 #include <sys/inotify.h>
@@ -20,6 +21,7 @@ namespace {
 
 // The holder of the turn may be frozen, or no klock at all.
 constexpr Duration k_longest_wait_for_list = std::chrono::seconds(10);
+constexpr Duration k_time_to_exit = std::chrono::milliseconds(250);
 
 bool is_same_lock(const FileLock& ours, const std::optional<FileLock>& seen) {
   if (!seen || !seen->is_on_file_of(ours) || seen->shared != ours.shared || seen->waits) return false;
@@ -153,8 +155,19 @@ LockWatch::Seen LockWatch::check() {
   return seen;
 }
 
+// An exiting process shows no descriptors, but its locks end only one by one. The keepers of all its files
+// would search the whole host meanwhile. Returns true if it has waited.
+bool LockWatch::await_exit_of_user() const {
+  if (!may_find_user_ || !first_user_ || first_user_->pid() != user_.pid || first_user_->has_ended() ||
+      !facts_of(user_.pid).value_or(ProcessFacts{}).is_exiting)
+    return false;
+  sleep_until(BootClock::now() + k_time_to_exit, Interrupt{first_user_->fd()});
+  return true;
+}
+
 LockWatch::Seen LockWatch::check_without_user() {
-  const std::optional<bool> is_locked = probe_->is_locked(lock_.shared);
+  std::optional<bool> is_locked = probe_->is_locked(lock_.shared);
+  if (is_locked != false && await_exit_of_user()) is_locked = probe_->is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
   // The lock may end during the slow search for its user, and an open probe would then make umount(8) fail.
   if (trusts_list_ && may_find_user_) probe_.reset();

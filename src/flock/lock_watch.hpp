@@ -45,7 +45,8 @@ class LockWatch {
   // returns `held`.
   Seen check_if_due();
   // Checks now whether the lock is still held. If the process that was known to have the lock no longer has
-  // it, this may search /proc, which takes some 20 ms or more.
+  // it, this may search /proc, which takes some 20 ms or more, and wait up to 250 ms for that process to
+  // exit.
   Seen check();
   // Like check(), but returns nullopt if a reader would have to read /proc/locks while another keeper does.
   // After ten seconds of that, it checks all the same.
@@ -83,6 +84,7 @@ class LockWatch {
   bool was_closed();
   bool is_among_busy_readers();
   void open_probe();
+  bool await_exit_of_user() const;
   Seen check_without_user();
   Seen check_in_proc();
   bool has_hidden_heir() const;

@@ -128,7 +128,8 @@ std::vector<ProcessFacts> LikelyOrphans::tagged_in_session() const {
   std::vector<ProcessFacts> found;
   if (!is_our_proc()) return found;
   for (const pid_t pid : ProcessTree().children_of(getppid()))
-    if (auto one = getsid(pid) == session_ && tag_.is_on(pid) ? facts_of(pid) : std::nullopt)
+    if (auto one =
+            pid != shell_.pid && getsid(pid) == session_ && tag_.is_on(pid) ? facts_of(pid) : std::nullopt)
       found.push_back(*std::move(one));
   return found;
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The end of one hold of a script must not end another hold too early."""
 import signal
+import sys
 
 import pytest
 from support import shells
@@ -25,3 +26,12 @@ def test_a_stop_for_one_lock_keeps_the_other_until_the_step_has_ended(on_redis, 
     assert on_redis.run("force-release", "--yes", name_of(on_redis)).status == 0
     assert (waiter.wait(), waiter.out) == (0, "") and script.wait() == int(trap[-1])
     assert "without the lock" not in script.err and "still runs" not in script.err
+
+
+def test_a_script_is_no_orphan_of_its_own_if_its_parent_adopts_orphans(on_local):
+    """systemd and the init of a container are such parents."""
+    reaper = "import ctypes, subprocess, sys; ctypes.CDLL(None).prctl(36, 1); subprocess.run(sys.argv[1:])"
+    text = 'eval "$(klock acquire n)"; tail -f /dev/null & klock release n; echo released; read -r x; kill $!'
+    script = shells.start(on_local, f"{sys.executable} -c '{reaper}' bash -c '{text}'")
+    wait_until(lambda: script.out and not shells.keepers(on_local), 10, "the keeper has ended")
+    assert (shells.finish(script), script.err) == (0, "")

@@ -22,7 +22,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <future>
 
 namespace klock {
 namespace {
@@ -146,10 +145,6 @@ CallerStderr::CallerStderr() {
 
 void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
                          Instant deadline) {
-  struct Written {
-    Shared file;
-    off_t unsafe_offset = -1;
-  };
   const auto task = std::make_shared<std::packaged_task<Written()>>(
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
        original = original_, path = log_path_, info = log_info_, harmless] {
@@ -176,11 +171,16 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
   Thread thread;
   if (thread.start(perform) != 0) perform();  // the local store must work without threads
   thread.detach();
-  if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
+  if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready)
+    return late_.push_back(std::move(written));
   if (!keep) return;
   Written result = written.get();
   kept_ = std::move(result.file);
   if (!first_offset_) first_offset_ = result.unsafe_offset;
+}
+
+void CallerStderr::await_late_writes(Instant deadline) const {
+  for (const std::future<Written>& written : late_) written.wait_for(deadline - BootClock::now());
 }
 
 bool CallerStderr::was_overwritten() const {

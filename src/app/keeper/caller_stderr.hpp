@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include <functional>
+#include <future>
 #include <memory>
 #include <optional>
 #include <string>
@@ -32,6 +33,8 @@ class CallerStderr {
   // `write` is called again for the system log.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
+  // Waits for the threads that have missed their deadline. Call it before the exit, which would end them.
+  void await_late_writes(Instant deadline) const;
   // Whether the process has overwritten the first message that was written with `keep`. Blocks if the file
   // system hangs.
   bool was_overwritten() const;
@@ -52,6 +55,10 @@ class CallerStderr {
 
  private:
   using Shared = std::shared_ptr<const Fd>;
+  struct Written {
+    Shared file;
+    off_t unsafe_offset = -1;  // where the message begins, if the process will overwrite it
+  };
 
   // Set only if it cannot be reopened: a socket, a file or pipe that we may not open, or anything without
   // /proc.
@@ -59,6 +66,7 @@ class CallerStderr {
   // Set otherwise. It leads to the inherited standard error, but does not count as a writer of a pipe.
   std::shared_ptr<const FileReference> original_;
   Shared kept_;
+  std::vector<std::future<Written>> late_;
   std::optional<off_t> first_offset_;  // of the first message with `keep`; -1 if nobody will overwrite it
   std::string log_path_;
   std::string log_info_;  // the fdinfo text of the descriptor that had that path

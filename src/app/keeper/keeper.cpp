@@ -35,6 +35,7 @@ namespace {
 // a twentieth of the ttl, but at most this constant.
 constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
+constexpr Duration k_time_for_late_messages = std::chrono::seconds(2);
 constexpr Duration k_release_time = std::chrono::seconds(10);
 constexpr char k_may_have_overlapped[] = "another holder may have run at the same time";
 
@@ -252,7 +253,7 @@ class Keeper {
       work_.note_release();
       work_.close();
       warn_of_survivors();
-      _exit(0);  // the release is logged, and nothing of ours is left
+      exit_after_messages();  // the release is logged, and nothing of ours is left
     }
     const std::string why =
         lost.removed ? describe_release(*lost.removed) : "the lease was lost: " + lost.why;
@@ -390,6 +391,11 @@ class Keeper {
     if (!stop_ && (warns_first || work_.listener_to_keep(false) == 0)) stderr_.keep_pipe_of(0);
     if (!warns_first) warn_of_survivors();
     if (stderr_.was_overwritten()) tell(why_, {});
+    exit_after_messages();
+  }
+
+  [[noreturn]] void exit_after_messages() {
+    stderr_.await_late_writes(BootClock::now() + k_time_for_late_messages);
     _exit(0);
   }
 

@@ -212,3 +212,12 @@ def test_the_reason_for_a_stop_stands_once_in_a_log_that_was_opened_later(on_loc
     wait_until(lambda: not shells.keepers(on_local), what="the keeper has ended")
     with open(f"{on_local.directory}/log") as log:
         assert log.read().count("forced the release") == 1
+
+
+def test_the_last_message_arrives_although_its_thread_is_slow(on_local):
+    script = shells.start(on_local, """ASAN_OPTIONS=detect_leaks=0 strace -f -o /dev/null -e trace=dup2,dup3 -e inject=dup2,dup3:delay_enter=600ms:when=1 \\
+        bash -c 'eval "$(klock acquire n)"; tail -f /dev/null & echo $!; exit 1'""")
+    worker = int(wait_until(lambda: script.out, 20, "the worker runs"))
+    wait_until(lambda: not shells.keepers(on_local), 10, "the keeper has ended")
+    os.kill(worker, signal.SIGKILL)
+    assert script.wait() == 1 and "goes on without the lock" in script.err

@@ -107,6 +107,8 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
   std::erase_if(found, has_ended);
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
   std::ranges::remove_copy_if(end.descendants, std::back_inserter(found), has_ended);
+  // At the last check, the command of an inner klock may still have had the name of its guard.
+  for (ProcessFacts& one : found) one = facts_of(one.pid).value_or(one);
   for (const pid_t pid : all_processes()) {
     const bool may_be_ours =
         (!end.has_succeeded() || getsid(pid) == session_) && !likely_orphans_.is_of_other_script(pid);

@@ -116,7 +116,8 @@ bool is_read(const std::string& path) {
 
 // Such a file may be meant for --config or for a service. But then a job without any URL probably lacks it.
 void add_unread_server(std::vector<std::string>& warnings) {
-  std::vector<std::string> paths = {"/etc/default/klock", "/etc/sysconfig/klock"};
+  std::vector<std::string> paths = {"/etc/default/klock", "/etc/sysconfig/klock", "/etc/environment",
+                                    "/etc/profile.d/klock.sh"};
   const Directory entries = open_directory("/etc/klock");
   while (const dirent* entry = entries ? readdir(entries.get()) : nullptr)
     if (const std::string name = entry->d_name; name == "klock")
@@ -156,7 +157,7 @@ bool names_a_server(const std::string& path) {
                              [](const std::string& line) {
                                return (line.starts_with("url") || line.starts_with("KLOCK_URL=") ||
                                        line.starts_with("export KLOCK_URL=")) &&
-                                      line.find("://") != line.npos;
+                                      line.find("://") != line.npos && line.find("http") > line.find("://");
                              });
 }
 

@@ -445,7 +445,8 @@ def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_s
 @pytest.mark.parametrize("file, line, warns", [
     ("default/klock", "KLOCK_URL=redis://db1", True), ("klock/production.toml", 'url = "redis://db1"', True),
     ("klock/klock/klock.toml", 'url = "redis://db1"', True), ("klock/slow.toml", 'ttl = "2m"', False),
-    ("default/klock", "# KLOCK_URL=redis://db1", False)])
+    ("environment", "KLOCK_URL=redis://db1", True), ("profile.d/klock.sh", "export KLOCK_URL=redis://db1", True),
+    ("environment", "url=https://db1", False), ("default/klock", "# KLOCK_URL=redis://db1", False)])
 def test_a_server_in_a_system_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, line, warns):
     (tmp_path / "upper" / file).parent.mkdir(parents=True)
     (tmp_path / "upper" / file).write_text(line + "\n")

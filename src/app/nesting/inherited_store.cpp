@@ -177,6 +177,22 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
   request.key = hold.key;
 }
 
+// A run has only one store, so a further name takes all of its names away from the store of its caller.
+void warn_of_parted_names(const std::vector<std::string>& names, const LockRequest& request) {
+  if (names.size() == 1 || has_store_option(request.flags)) return;
+  for (const std::string& name : names) {
+    const std::vector<InheritedHold> holds = callers_holds({name}, request.flags, std::nullopt);
+    const InheritedHold* const hold = first_still_held(holds, name);
+    if (hold == nullptr) continue;
+    const auto settings = load_settings(request.flags);
+    if (!settings || has_same_locks(hold->place.store, *settings)) continue;
+    return Messenger(settings->verbosity.value)
+        .tell(about(name,
+                    "warning: with --also, this name does not use the store and prefix of its caller's hold",
+                    {}, "give --url and --prefix"));
+  }
+}
+
 // The name by which a caller's hold is found: NAME, or with --one-of an item that a caller has taken.
 std::string inherited_name(const LockRequest& request) {
   if (request.items.empty()) return request.name;
@@ -225,6 +241,7 @@ void inherit_store(RunRequest& request) {
   std::vector<std::string> names = request.also;
   names.insert(names.begin(), inherited_name(request));
   inherit_for_acquisition(names, request);
+  warn_of_parted_names(names, request);
 }
 
 void inherit_store(StatusRequest& request) {

@@ -120,3 +120,11 @@ def test_a_run_that_starts_after_the_end_of_its_caller_warns_of_the_other_lock(o
     inner = 'trap "" HUP; until [ -e go ]; do sleep 0.02; done; klock run n true'
     done = shells.run(on_local, f"{{ klock run {options} n -c '({inner}) &'; touch go; }} | cat", env={"R": redis.url})
     assert "the calling run has ended" in done.err if options else done.err == ""
+
+
+@pytest.mark.parametrize("options", ["--url $R", "--prefix p:"])
+@pytest.mark.parametrize("names", ["a --also b", "b --also a"])
+def test_a_further_name_that_leads_away_from_the_hold_gets_a_warning(on_local, redis, options, names):
+    done = shells.run(on_local, f"klock run {options} a -- klock run {names} true", env={"R": redis.url})
+    assert done.status == 0 and done.err.startswith("klock: a: warning: with --also")
+    says(on_local, f"klock run {options} a -- klock run {options} {names} true", R=redis.url)

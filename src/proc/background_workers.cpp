@@ -3,6 +3,7 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "proc/script_source.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -33,10 +34,11 @@ bool have_common_file(const std::vector<struct statx>& some, const std::vector<s
 
 }  // namespace
 
-BackgroundWorkers::BackgroundWorkers(const ProcessFacts& starter)
+BackgroundWorkers::BackgroundWorkers(const ProcessFacts& starter, const std::string& script)
     : starter_(starter),
       session_(getsid(starter.pid)),
       input_(link_target(starter.path("fd/0"))),
+      counts_any_log_(starts_workers_with_logs(script)),
       first_output_(output_of(starter)) {}
 
 void BackgroundWorkers::follow_starter() {
@@ -45,6 +47,7 @@ void BackgroundWorkers::follow_starter() {
 
 bool BackgroundWorkers::writes_to_output(const ProcessFacts& process) const {
   const std::vector<struct statx> files = output_of(process);
+  if (counts_any_log_) return !files.empty();
   return have_common_file(files, first_output_) || have_common_file(files, output_);
 }
 

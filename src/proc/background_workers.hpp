@@ -18,7 +18,8 @@ namespace klock {
 class BackgroundWorkers {
  public:
   // `starter` is the job's shell, or a process from which the job has inherited its session and streams.
-  explicit BackgroundWorkers(const ProcessFacts& starter);
+  // `script` is the job's text, if that is known.
+  BackgroundWorkers(const ProcessFacts& starter, const std::string& script);
 
   // Notes the starter's current output, as after `exec >>log`.
   void follow_starter();
@@ -34,7 +35,8 @@ class BackgroundWorkers {
 
   const ProcessFacts starter_;
   const pid_t session_;
-  const std::string input_;  // as /proc names it
+  const std::string input_;    // as /proc names it
+  const bool counts_any_log_;  // see starts_workers_with_logs()
   std::vector<struct statx> first_output_;
   std::vector<struct statx> output_;
 };

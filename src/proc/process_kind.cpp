@@ -70,8 +70,11 @@ ShellCall call_of(const ProcessFacts& shell) {
 bool is_shell(const ProcessFacts& process) {
   // Go by argv[0], because the process name may be that of a script.
   const std::vector<std::string> words = program_words(process);
-  if (words.empty()) return false;
-  std::string_view program = base_name(words[0]);
+  return !words.empty() && is_shell_program(words[0]);
+}
+
+bool is_shell_program(std::string_view path) {
+  std::string_view program = base_name(path);
   if (program.starts_with('-')) program.remove_prefix(1);              // a login shell
   program = program.substr(0, program.find_first_of("-.0123456789"));  // ksh93, bash-static
   return is_any_of(program, {"sh", "ash", "dash", "bash", "rbash", "zsh", "ksh", "mksh", "lksh", "oksh",

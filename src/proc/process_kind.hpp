@@ -20,6 +20,7 @@ struct ShellCall {
 ShellCall call_of(const ProcessFacts& shell);
 
 bool is_shell(const ProcessFacts& process);
+bool is_shell_program(std::string_view path);  // by its name
 
 // Guesses whether the process is a shell that takes its commands from a person: it has the option -i, or it
 // has neither a script nor a -c text, and its stdin is a character device (such as a terminal) or cannot be

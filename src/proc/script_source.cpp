@@ -57,6 +57,16 @@ ScriptSource::ScriptSource(const ProcessFacts& shell) {
     path_ = script_path(shell, call.operand);
 }
 
+ScriptSource::ScriptSource(const std::string& program, const std::vector<std::string>& argv) {
+  if (argv.empty() || !is_shell_program(program)) {
+    path_ = program;
+    return;
+  }
+  const auto operand =
+      std::find_if(argv.begin() + 1, argv.end(), [](auto& word) { return !word.starts_with('-'); });
+  if (operand != argv.end()) (operand[-1].ends_with('c') ? text_ : path_) = *operand;
+}
+
 std::string ScriptSource::read() const {
   return path_.empty() ? text_ : read_script(path_);
 }
@@ -81,6 +91,19 @@ std::vector<std::string> traps_in(const std::string& text) {
       at = next;
     }
   return traps;
+}
+
+bool starts_workers_with_logs(const std::string& text) {
+  const std::size_t redirection =
+      std::min({text.find("exec >"), text.find("exec 1>"), text.find("exec 2>"), text.find("exec &>")});
+  for (std::size_t at = text.find(" &"); at != text.npos; at = text.find(" &", at + 1)) {
+    if (text[at + 2] == '&' || text[at + 2] == '>') continue;
+    const std::size_t command = text.find_last_of(";\n", at) + 1;
+    if (redirection < at && text.find('>', command) > at) return true;
+    const std::size_t end_of_loop = text.find("done", text.rfind("| while ", at));
+    if (end_of_loop > at && text.find("wait", end_of_loop) != text.npos) return true;
+  }
+  return false;
 }
 
 bool traps_term(const std::string& text) {

@@ -5,6 +5,7 @@
 #include "proc/background_workers.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "proc/script_source.hpp"
 #include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 #include "util/system_calls.hpp"
@@ -77,7 +78,8 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
       has_succeeded ? time_for_tail() : k_time_to_end);
   // A worker of `klock flock` inherits the file, unless the user has closed it on purpose.
   if (left.empty() && has_succeeded && !plan.is_for_file)
-    left = BackgroundWorkers(self).lasting(search, time_for_tail());
+    left = BackgroundWorkers(self, ScriptSource(plan.job.program, plan.job.argv).read())
+               .lasting(search, time_for_tail());
   if (left.empty()) return std::nullopt;
   return warn_of_remaining(left);
 }

@@ -37,8 +37,9 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
   const auto facts = facts_of(shell);
   if (!facts) return;
   input_ = pipe_at(facts->path("fd/0"));
-  background_.emplace(*facts);
-  text_traps_term_ = traps_term(ScriptSource(*facts).read());
+  const std::string text = ScriptSource(*facts).read();
+  background_.emplace(*facts, text);
+  text_traps_term_ = traps_term(text);
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
     return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);

@@ -191,7 +191,7 @@ def test_the_tail_of_a_pipeline_is_awaited_briefly_and_then_named(on_local):
 
 
 def test_a_logger_that_a_service_still_writes_to_is_not_named(on_local):
-    job, service = start_job(on_local, FORMS[0], f"exec > >(cat) 2>&1; {WORKER} &")
+    job, service = start_job(on_local, FORMS[0], f"exec > >(cat) 2>&1; nohup {WORKER} &")
     status = job.wait()
     os.kill(service, signal.SIGKILL)
     assert (status, job.err) == (0, "")
@@ -394,3 +394,18 @@ def test_a_worker_under_another_lock_is_named_after_a_success(on_local, inner):
     job, worker = start_job(on_local, FORMS[1], f"{inner} {WORKER} & read -r x; true")
     assert shells.finish(job) == 0
     end_named(job, worker)
+
+
+@pytest.mark.parametrize("line, first", [("klock run n bash job", ""), ("klock run n ./job", "#!/bin/bash"),
+                                         ('klock run n bash -ec "$(cat job)"', ""), ("bash job", ACQUIRE)])
+@pytest.mark.parametrize("text, is_named", [("exec >>log 2>&1; WORK &", True), ("exec > >(tee log >/dev/null) 2>&1; WORK &", True),
+                                            ("echo a | while read -r f; do WORK >$f 2>&1 & done; wait", True),
+                                            ("exec >>log 2>&1; WORK >own 2>&1 &", False), ("exec >>log 2>&1; nohup WORK &", False)])
+def test_a_worker_with_a_log_is_known_by_the_text_of_the_script(on_local, line, first, text, is_named):
+    with open(f"{on_local.directory}/work", "w") as file:
+        file.write("echo $$ >&3; exec tail -f /dev/null")
+    job, worker = start_job(on_local, f"chmod +x job; exec {line} 3>&1", first + "\n" + text.replace("WORK", "sh work"))
+    status = job.wait()
+    wait_until(lambda: not shells.keepers(on_local), 10, "no keeper is left")
+    os.kill(worker, signal.SIGKILL)
+    assert (status, f"process {worker} (" in job.err + on_local.run("log").out) == (0, is_named)

@@ -317,8 +317,9 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
         request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
         {}, "name the shell with --pid $$"));
   const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
-  if (!shell || !is_shell(*shell)) return;
+  if (!shell) return;
   const ScriptText script(*shell);
+  if (!is_shell(*shell) && !(script.only_passes_on_arguments() && shares_our_output(*shell))) return;
   if (script.ends_with_evaluated_acquire() || script.only_retries_acquire() ||
       script.only_passes_on_arguments() ||
       (shares_our_output(*shell) ? script.ends_with_acquire() : !is_piped && only_acquires(*shell)))

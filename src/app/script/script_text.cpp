@@ -5,7 +5,6 @@
 #include "proc/process_kind.hpp"
 #include "proc/script_source.hpp"
 #include "util/files/base_name.hpp"
-#include "util/text/split.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
@@ -188,9 +187,8 @@ bool ScriptText::only_retries_acquire() const {
 }
 
 bool ScriptText::only_passes_on_arguments() const {
-  const std::vector<std::string> lines = split_at(text_, '\n');
   return std::ranges::count(shell_.words(), "acquire") > 0 && count_of("acquire", text_) == 0 &&
-         !lines.empty() && fnmatch("*klock *\"$@\"", lines.back().c_str(), 0) == 0;
+         count_of("eval", text_) == 0 && (count_of("$@", text_) > 0 || !is_shell(shell_));
 }
 
 bool ScriptText::ends_with_evaluated_acquire() const {

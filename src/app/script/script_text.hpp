@@ -27,7 +27,7 @@ class ScriptText {
   // Guesses whether the whole script is `until klock acquire -n NAME; do sleep 1; done`, or a wrapper as in
   // `./retry klock acquire NAME`.
   bool only_retries_acquire() const;
-  // Guesses whether the script is a wrapper that ends in `klock "$@"`.
+  // Guesses whether the process, which need not be a shell, is a wrapper around `klock "$@"`.
   bool only_passes_on_arguments() const;
   // Guesses whether each release ends a trap or the script, or comes just before `exit`, so that the script
   // means to hold the lock until its end.

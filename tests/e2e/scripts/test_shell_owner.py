@@ -151,6 +151,12 @@ def test_a_wrapper_that_passes_on_its_arguments_gets_a_warning(on_local, text, c
     assert (done.status, "the hold ends at once" in done.err) == (0, warns)
 
 
+@pytest.mark.parametrize("wrapper", ["""sh -c 'klock "$@"; exit $?' -""", """perl -e 'system "klock", @ARGV'"""])
+def test_any_wrapper_that_would_own_the_hold_gets_a_warning(on_local, wrapper):
+    assert "the hold ends at once" in shells.run(on_local, f"{wrapper} acquire n >text; :").err
+    assert shells.run(on_local, f'eval "$({wrapper} acquire n)"; :').err == ""
+
+
 def test_a_shell_that_only_acquires_gets_a_warning(on_local):
     done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
     assert "the hold ends at once" in done.err

@@ -158,7 +158,7 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (has_item("yesterday, HEAD, {date}, #{date}, <date>", key) || fnmatch("@[A-Z]*@", key.c_str(), 0) == 0)
     warn("--once takes '" + key + "' as a key that never changes", "give the value that it stands for");
   // cron takes the backslash out of `date "+\%F"`, but a shell does not.
-  if (fnmatch(R"(*\\20[2-9][0-9]*)", key.c_str(), 0) == 0)
+  if (fnmatch(R"(*\\[0-9][0-9]*)", key.c_str(), 0) == 0)
     warn(
         "the key of --once '" + key + "' has a backslash, and so differs from the same line's key under cron",
         "write \\% only in a crontab");

@@ -34,6 +34,19 @@ bool has_braced_variable(const std::string& name) {
   return name.find("${") != std::string::npos || name.find("{{") != std::string::npos;
 }
 
+// `docker --env-file` and jq leave the quotes on a value, which is mostly one part of a name such as
+// `order:$ID`.
+bool has_part_in_quotes(std::string_view name) {
+  constexpr std::string_view k_separators = ":-_/.";
+  const std::size_t open = name.find_first_of("\"'");
+  const std::size_t close = open == name.npos ? open : name.find(name[open], open + 1);
+  // The position before the start wraps round, and so counts as an end too.
+  const auto is_border = [&](std::size_t at) {
+    return at >= name.size() || k_separators.find(name[at]) != name.npos;
+  };
+  return is_in_quotes(name) || (close != name.npos && is_border(open - 1) && is_border(close + 1));
+}
+
 // Whether a process other than our callers has a flock(2) lock on the file.
 bool is_locked_by_stranger(const std::string& path) {
   // Reading the kernel's list takes milliseconds, which a script that locks its own name should not pay.
@@ -178,7 +191,7 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
   const auto warn = [&](const std::string& what, const char* hint) {
     Messenger(context.settings.verbosity.value).tell(about(name, "warning: " + what, {}, hint));
   };
-  if (is_in_quotes(key.value_or(name)))
+  if (has_part_in_quotes(key.value_or(name)))
     warn("the quotes are part of the lock's name, so it differs from the lock without them",
          "remove them on all hosts at once");
   else if (const std::string stray = key ? stray_character(*key) : ""; !stray.empty())
@@ -299,7 +312,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     if (has_unexpanded_variable(value))
       warn(subject + " '" + value + "' contains a variable that was not expanded",
            "it is taken as it stands");
-    else if (is_in_quotes(value) && value != request.key)
+    else if (has_part_in_quotes(value) && value != request.key)
       warn("the quotes are part of " + subject, "remove them on all hosts at once");
   };
   warn_of_variable_in_name(request.name, context);
@@ -317,7 +330,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
       warn(file->source() + " ends with a carriage return", "save the script with Unix line ends");
   for (const std::string& name : request.also) {
     check("the name of --also", name);
-    if (name.find(',') != std::string::npos || name.ends_with(":*"))
+    if (is_list_or_range(name) || name.ends_with(":*"))
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
   if (!request.items.empty() &&

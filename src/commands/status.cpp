@@ -4,6 +4,7 @@
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
+#include "app/slip_warnings.hpp"
 #include "commands/commands.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
@@ -27,8 +28,12 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
       const Instant deadline = store_deadline(context.settings);
       KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
                                    : locks_listed_as(context, lock, deadline, Interrupt{}));
-      if (others.empty()) warn_unless_surely_free(context, name);
-      if (!others.empty()) found = std::move(others);
+      if (others.empty()) {
+        warn_of_slips_in_name(name, std::nullopt, context);
+        warn_unless_surely_free(context, name);
+      } else {
+        found = std::move(others);
+      }
     } else if (!request.key) {
       KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));
       if (file) found.push_back(*std::move(file));

@@ -203,7 +203,7 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("db\u2011backup true", "typographic dash"), ("backup- true", "lack a part"), ("deploy:null true", "lack a part"),
     ("orders-.csv true", "lack a part"), ("--prefix app-: n true", "lack a part"), ("__init__.py true", ""), ("Db::Import true", ""),
     ("import:$1 true", "not expanded"), ("Outer$1 true", ""), ("-w 30000 n true", "write 30000ms"), ("--max-hold 60000 n true", "write 60000ms"),
-    ("--min-hold 5000 n true", "write 5000ms"),
+    ("--min-hold 5000 n true", "write 5000ms"), ("--also gpu:0-3 n true", "as one name"),
     ("backup_ true", "lack a part"), ("/bin/true test x", "was taken as the lock's name"),
     (":import true", "lack a part"), ("--key lock: n true", "lack a part"), ("--also account: n true", "lack a part"),
     ("c++- true", ""), ("--ttl 3600 n true", ""), ("--one-of 0-3 n env GPU= true", "single quotes"), ("n env GPU= true", ""),
@@ -384,6 +384,8 @@ def test_a_key_that_nobody_has_expanded_gets_a_warning(on_local, key):
 
 
 @pytest.mark.parametrize("line, words", [("klock run --config <(false) n true", "empty pipe"), ("klock run n -c ''", "-c is empty"),
+                                         ("""klock run 'order:"4711"' true""", "quotes"), ("""klock run --once '"a"-b' n true""", "quotes"),
+                                         ("""! klock status '"n"'""", "quotes"), ("klock run --once '\\26\\12' n true", "backslash"),
                                          ("klock wait backup-", "lack a part"), ("klock wait '$JOB'", "not expanded"),
                                          ("klock acquire --for 1h '$JOB'", "not expanded"), ("klock run --once 2026-57-31 n true", "%M"),
                                          ("KLOCK_TTL=30000 klock run n true", "KLOCK_TTL: 30000 is taken as seconds"),

@@ -165,9 +165,9 @@ bool is_unfinished_tail(const ProcessFacts& process, const ProcessFacts& starter
 std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time) {
+  const auto may_go_on = [&](const ProcessFacts& one) { return is_exempt(facts_of(one.pid).value_or(one)); };
   std::vector<ProcessFacts> workers = search();
   std::set<pid_t> known;
-  const auto may_go_on = [&](const ProcessFacts& one) { return is_exempt(facts_of(one.pid).value_or(one)); };
   std::set<pid_t> ended;
   for (const Instant limit = BootClock::now() + time;;) {
     const std::size_t ended_before = ended.size();

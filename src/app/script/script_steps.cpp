@@ -129,36 +129,50 @@ bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   return is_releasing_ = !interrupted_.empty() || !young_orphans().empty();
 }
 
-// The steps for which the shell may have waited between two checks. A reader of a pipe ends with its writer,
-// and a background job with an output of its own is probably a service.
+// The steps for which the shell may have waited between two checks. A reader of a pipe ends with its writer.
 std::vector<ProcessFacts> ScriptSteps::young_steps() const {
   const ino_t own_input = pipe_at(last_shell_.path("fd/0"));
   std::vector<ProcessFacts> steps = children_and_orphans();
   std::erase_if(steps, [&](const ProcessFacts& one) {
+    if (one.started + k_longest_doubt < checked_at_ || may_outlive_hold(one)) return true;
     const ino_t input = pipe_at(one.path("fd/0"));
-    return one.started + k_longest_doubt < checked_at_ || may_outlive_hold(one) ||
-           (input != 0 && input != own_input) ||
-           (is_background_job(one, last_shell_) &&
-            !is_same_inode(one.path("fd/2"), last_shell_.path("fd/2"))) ||
+    return (input != 0 && input != own_input) || is_keeper(one) || is_release(one) ||
            std::ranges::any_of(all_descendants(one.pid), is_release) || has_ended(one);
   });
   return steps;
 }
 
+// Whether the shell runs the release beside one of `steps`, and both seem to be in the foreground, which only
+// a trap can bring about. A new fork has yet to ignore signals, timeout(1) resets them but has its own
+// process group, and `<(step)` has its own pipe.
+bool ScriptSteps::releases_beside_foreground(const std::vector<ProcessFacts>& steps) const {
+  const auto is_in_foreground = [this](const ProcessFacts& one) {
+    const ino_t output = pipe_at(one.path("fd/1"));
+    return one.parent == shell_.pid() && !one.only_forked && !one.ignores(SIGQUIT) &&
+           getpgid(one.pid) == group_ && (output == 0 || output == pipe_at(last_shell_.path("fd/1")));
+  };
+  return std::ranges::any_of(steps, is_in_foreground) &&
+         std::ranges::any_of(
+             children(), [&](const ProcessFacts& one) { return is_release(one) && is_in_foreground(one); });
+}
+
 // A trap may have interrupted a step before our first look at it. If the script is about to end anyway, its
 // end tells whether that has happened, just as it does without a release.
 void ScriptSteps::await_end_beside_young_steps(const std::function<void()>& answer) {
-  const auto shell = shell_.has_ended() ? std::nullopt : facts_of(shell_.pid());
+  const auto shell = shell_.has_ended() || is_interactive_ ? std::nullopt : facts_of(shell_.pid());
   // The end of process 1 would kill the keeper before its release.
   if (!shell || shell->pid == 1 || !(shell->catches(SIGTERM) || last_shell_.catches(SIGTERM))) return;
   const std::vector<ProcessFacts> young = young_steps();
-  if (young.empty() || !ScriptText(*shell).releases_only_to_end()) return;
+  if (young.empty() || !(releases_beside_foreground(young) || ScriptText(*shell).releases_only_to_end()))
+    return;
   answer();
-  await_end_of_trap();
+  await_end_of_shell_or(young);
   if (!shell_.has_ended()) return;
   all_at_last_check_.insert(all_at_last_check_.end(), young.begin(), young.end());
   on_shell_end();
-  interrupted_ = awaited_;
+  // A job that the trap has started after its release needs no lock.
+  std::ranges::copy_if(awaited_, std::back_inserter(interrupted_),
+                       [this](const ProcessFacts& one) { return is_one_of(all_at_last_check_, one); });
   immune_.clear();  // after a release they are named, but keep no lock
 }
 
@@ -407,22 +421,23 @@ void ScriptSteps::await_tails() {
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 
-// Leaves out the processes from before the hold, and those of an inner klock.
+// Leaves out the processes from before the hold.
 std::vector<ProcessFacts> ScriptSteps::children_and_orphans() const {
   std::vector<ProcessFacts> steps = children();
   std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
-  steps = outside_inner_runs(std::move(steps));
   std::erase_if(steps,
                 [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
   return steps;
 }
 
 void ScriptSteps::await_end_of_trap() const {
+  if (!shell_.has_ended()) await_end_of_shell_or(outside_inner_runs(children_and_orphans()));
+}
+
+void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const {
   const Instant begun = BootClock::now();
-  if (shell_.has_ended()) return;
   std::vector<ProcessFacts> releases = children();
   std::erase_if(releases, std::not_fn(is_release));
-  const std::vector<ProcessFacts> steps = children_and_orphans();
   Instant limit = begun + k_longest_trap;
   while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit) {
     // In an outage, the trap's `klock release` takes seconds.

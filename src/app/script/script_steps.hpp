@@ -70,6 +70,8 @@ class ScriptSteps {
   std::vector<ProcessFacts> children() const;
   std::vector<ProcessFacts> children_and_orphans() const;
   std::vector<ProcessFacts> young_steps() const;
+  void await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const;
+  bool releases_beside_foreground(const std::vector<ProcessFacts>& steps) const;
   void await_end_beside_young_steps(const std::function<void()>& answer);
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;

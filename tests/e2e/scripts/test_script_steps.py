@@ -231,14 +231,23 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
 
 @pytest.mark.parametrize("shell, text", [("bash", "trap 'klock release n' EXIT; read x; {}"),
                                          ("bash", "trap 'timeout 60 klock release n' EXIT; read x; {} | cat"),
+                                         ("bash", "trap 'klock release n' EXIT; read x; flock file {}"),
+                                         ("bash", "trap 'klock release n; cd /' EXIT; read x; {}"),
+                                         ("bash", "trap 'klock release n' EXIT; read x; {} >log 2>&1 & wait"),
                                          ("dash", "trap 'klock release n; exit 143' TERM; read x; {} & wait")])
 def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_trap(store, shell, text):
-    step = write_step(store, first="echo $$ >early.pid; kill $PPID")
-    script = start(store, "echo up; " + text.format(step), shell=shell)
+    step = write_step(store, first="echo $$ >early.pid; kill $SCRIPT")
+    script = start(store, "export SCRIPT=$$; echo up; " + text.format(step), shell=shell)
     wait_until(lambda: script.out, what="held")
+    waiter = store.next_holder_sees("$(cat early.pid)")
     script.popen.stdin.close()
-    waiter = store.next_holder_sees(pid_in(store, "early.pid"))
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
+@pytest.mark.parametrize("job", ["sleep 1000 &", "timeout 1000 sleep 1000 &", "(sleep 1000) &", "exec 5< <(exec sleep 1000);"])
+def test_a_release_beside_a_young_job_is_done_when_the_script_goes_on(on_local, job):
+    script = start(on_local, f"trap 'kill $!' EXIT; {job} klock release n; klock run -n n echo free")
+    assert (script.wait(), script.out) == (0, "free\nnext\n")
 
 
 def test_a_young_job_of_a_successful_script_outlives_the_release_in_a_trap(store):

@@ -41,7 +41,7 @@ bool await_keeper_of_ended_script(const Busy& busy) {
   for (const pid_t keeper : all_keepers())
     for (const std::string& id : {busy.holder->id, id_for_deferred_release(busy.holder->id)})
       if (has_hold_label(keeper, id)) return await_end_of_label(keeper, id, limit);
-  return false;
+  return true;  // the keeper may have released since the store has answered
 }
 
 }  // namespace

@@ -62,7 +62,7 @@ struct WaitPolicy {
   std::function<bool(Busy& busy)> is_overdue = {};
 
   // Called once, if the lock is busy and `wait` is false. Returns true after it has waited for a release that
-  // was under way; the attempt is then repeated.
+  // may be under way; the attempt is then repeated.
   std::function<bool(const Busy& busy)> await_release = {};
 
   // Like `is_overdue`, but only for a wait that would go on. Returns true if the holder may be waiting

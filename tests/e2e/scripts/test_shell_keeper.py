@@ -343,3 +343,15 @@ def test_a_release_is_heard_at_once(on_redis, redis):
     wait_until(lambda: not shells.keepers(on_redis), timeout=10, what="the keeper has ended")
     redis.kill()
     assert shells.finish(script) == 0 and "survived" in script.out, script.err
+
+
+def test_nonblock_tries_again_if_the_keeper_has_released_since_the_refusal(on_local):
+    script = shells.hold(on_local, "n")
+    keeper = shells.keeper(on_local)
+    os.kill(keeper, signal.SIGSTOP)
+    shells.finish(script)
+    slow_search = ["strace", "-P", "/proc", "-e", "trace=openat", "-e", "inject=openat:delay_enter=1s:when=1"]
+    following = on_local.start_program(*slow_search, on_local.path, "run", "-n", "n", "true", env={"ASAN_OPTIONS": "detect_leaks=0"})
+    wait_until(lambda: "/proc" in following.err or following.status is not None, what="it searches for the keeper")
+    os.kill(keeper, signal.SIGCONT)
+    assert following.wait() == 0

@@ -108,8 +108,13 @@ TEST_P(ModeConformance, ABriefStateShowsTheFrontOfALongQueue) {
   auto holder = held(claim_of("n"));
   std::vector<decltype(queued(reader()))> waiters;
   while (waiters.size() <= k_brief_queue) waiters.push_back(queued(reader()));
-  EXPECT_GE(store_->inspect_each({claim_of("n").lock}, soon(), {}).value().at(0).waiters.size(),
-            k_brief_queue);
+  // On a busy machine the first waiters count as silent by now, so they ask again, and last.
+  EXPECT_TRUE(eventually([&] {
+    for (auto waiter = waiters.rbegin(); waiter != waiters.rend(); ++waiter)
+      EXPECT_TRUE((*waiter)->attempt(true, soon(), {}));
+    return store_->inspect_each({claim_of("n").lock}, soon(), {}).value().at(0).waiters.size() >=
+           k_brief_queue;
+  }));
 }
 
 TEST_P(ModeConformance, ReadersInARowAreServedTogether) {

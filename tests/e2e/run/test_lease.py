@@ -46,9 +46,11 @@ def test_late_end_does_not_release_the_next_holder(on_redis, client):  # C41
 
 
 def test_lost_lease_tells_who_has_it_now(on_redis, client):  # R21
-    holder = on_redis.hold("n", "--ttl", "2s")
+    holder = on_redis.hold("n", "--ttl", f"{4 * SLOW}s")
+    holder.send(signal.SIGSTOP)  # a renewal must not find the lock between its holders
     client.delete("klock:n")
     following = on_redis.hold("n")
+    holder.send(signal.SIGCONT)
     assert holder.wait() == 79 and str(following.pid) in holder.err
 
 

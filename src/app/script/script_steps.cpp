@@ -21,6 +21,8 @@ namespace {
 
 constexpr Duration k_longest_doubt = std::chrono::milliseconds(1500);
 constexpr Duration k_longest_release = std::chrono::seconds(10);
+// A check that comes sooner after the start of a step may find the shell still awake.
+constexpr Duration k_time_to_settle = std::chrono::milliseconds(100);
 constexpr Duration k_longest_trap = std::chrono::seconds(1);
 
 // A script or subshell that acquires on behalf of the shell above it, as in `main | tee log`, does the work.
@@ -129,10 +131,11 @@ bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   return is_releasing_ = !interrupted_.empty() || !young_orphans().empty();
 }
 
-// The steps for which the shell may have waited between two checks. A reader of a pipe ends with its writer.
+// The children for which the shell may have waited between two checks. A reader of a pipe ends with its
+// writer.
 std::vector<ProcessFacts> ScriptSteps::young_steps() const {
   const ino_t own_input = pipe_at(last_shell_.path("fd/0"));
-  std::vector<ProcessFacts> steps = children_and_orphans();
+  std::vector<ProcessFacts> steps = children();
   std::erase_if(steps, [&](const ProcessFacts& one) {
     if (one.started + k_longest_doubt < checked_at_ || may_outlive_hold(one)) return true;
     const ino_t input = pipe_at(one.path("fd/0"));
@@ -142,38 +145,39 @@ std::vector<ProcessFacts> ScriptSteps::young_steps() const {
   return steps;
 }
 
-// Whether the shell runs the release beside one of `steps`, and both seem to be in the foreground, which only
-// a trap can bring about. A new fork has yet to ignore signals, timeout(1) resets them but has its own
-// process group, and `<(step)` has its own pipe.
-bool ScriptSteps::releases_beside_foreground(const std::vector<ProcessFacts>& steps) const {
-  const auto is_in_foreground = [this](const ProcessFacts& one) {
-    const ino_t output = pipe_at(one.path("fd/1"));
-    return one.parent == shell_.pid() && !one.only_forked && !one.ignores(SIGQUIT) &&
-           getpgid(one.pid) == group_ && (output == 0 || output == pipe_at(last_shell_.path("fd/1")));
+// Whether the release seems to come from a trap that has interrupted the shell's wait for the young `step`. A
+// background job ignores signals and reads /dev/null. But a program may reset its signals, and a new fork or
+// `<(step)` shows neither sign, so in doubt the script's text has to agree.
+bool ScriptSteps::seems_interrupted(const ProcessFacts& step, const ProcessFacts& shell) const {
+  const auto reads_nothing = [](const ProcessFacts& one) {
+    return link_target(one.path("fd/0")) == "/dev/null";
   };
-  return std::ranges::any_of(steps, is_in_foreground) &&
-         std::ranges::any_of(
-             children(), [&](const ProcessFacts& one) { return is_release(one) && is_in_foreground(one); });
+  if (step.ignores(SIGINT) || step.ignores(SIGQUIT) || (reads_nothing(step) && !reads_nothing(shell)))
+    return false;
+  const ino_t output = pipe_at(step.path("fd/1"));
+  const bool is_plain = !step.only_forked && !reads_nothing(step) && getpgid(step.pid) == group_ &&
+                        (output == 0 || output == pipe_at(shell.path("fd/1")));
+  return (is_plain && std::ranges::any_of(children(), is_release)) ||
+         ScriptText(shell).releases_only_to_end();
 }
 
-// A trap may have interrupted a step before our first look at it. If the script is about to end anyway, its
-// end tells whether that has happened, just as it does without a release.
+// A trap may have interrupted a step before our first look at it. The script's end then tells whether that
+// has happened, just as it does without a release. Any other script must find the lock free after its
+// release.
 void ScriptSteps::await_end_beside_young_steps(const std::function<void()>& answer) {
   const auto shell = shell_.has_ended() || is_interactive_ ? std::nullopt : facts_of(shell_.pid());
   // The end of process 1 would kill the keeper before its release.
-  if (!shell || shell->pid == 1 || !(shell->catches(SIGTERM) || last_shell_.catches(SIGTERM))) return;
-  const std::vector<ProcessFacts> young = young_steps();
-  if (young.empty() || !(releases_beside_foreground(young) || ScriptText(*shell).releases_only_to_end()))
+  if (!shell || shell->pid == 1 || !is_shell(*shell) ||
+      !(shell->catches(SIGTERM) || last_shell_.catches(SIGTERM)))
+    return;
+  young_at_release_ = young_steps();
+  if (std::ranges::none_of(young_at_release_,
+                           [&](const ProcessFacts& step) { return seems_interrupted(step, *shell); }))
     return;
   answer();
-  await_end_of_shell_or(young);
-  if (!shell_.has_ended()) return;
-  all_at_last_check_.insert(all_at_last_check_.end(), young.begin(), young.end());
-  on_shell_end();
-  // A job that the trap has started after its release needs no lock.
-  std::ranges::copy_if(awaited_, std::back_inserter(interrupted_),
-                       [this](const ProcessFacts& one) { return is_one_of(all_at_last_check_, one); });
-  immune_.clear();  // after a release they are named, but keep no lock
+  await_end_of_shell_or(young_at_release_);
+  if (shell_.has_ended() && fatal_signal(shell_.wait_status().value_or(0)) != 0)
+    interrupted_ = young_at_release_;
 }
 
 std::vector<ProcessFacts> ScriptSteps::children() const {
@@ -421,17 +425,14 @@ void ScriptSteps::await_tails() {
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 
-// Leaves out the processes from before the hold.
-std::vector<ProcessFacts> ScriptSteps::children_and_orphans() const {
+void ScriptSteps::await_end_of_trap() const {
+  if (shell_.has_ended()) return;
   std::vector<ProcessFacts> steps = children();
   std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
+  steps = outside_inner_runs(std::move(steps));
   std::erase_if(steps,
                 [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
-  return steps;
-}
-
-void ScriptSteps::await_end_of_trap() const {
-  if (!shell_.has_ended()) await_end_of_shell_or(outside_inner_runs(children_and_orphans()));
+  await_end_of_shell_or(steps);
 }
 
 void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const {
@@ -451,6 +452,15 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!is_our_proc()) return {};
   if (!shell_.has_ended()) return survivors_.lasting_background_workers();
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
+  // The lock is free already, so a step that we have never seen at work gets no time to end.
+  if (is_interruption(status) || (status != 0 && has_trap_for_term(last_shell_))) {
+    std::vector<ProcessFacts> young = outside_inner_runs(young_at_release_);
+    std::erase_if(young, [this](const ProcessFacts& one) {
+      return one.started + k_time_to_settle < checked_at_ || getsid(one.pid) != session_ ||
+             may_outlive_hold(facts_of(one.pid).value_or(one)) || has_ended(one);
+    });
+    if (!young.empty()) return young;
+  }
   return survivors_.find({.shell = last_shell_,
                           .status = status,
                           .was_stopped = was_stopped,

@@ -68,10 +68,9 @@ class ScriptSteps {
   };
 
   std::vector<ProcessFacts> children() const;
-  std::vector<ProcessFacts> children_and_orphans() const;
   std::vector<ProcessFacts> young_steps() const;
   void await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const;
-  bool releases_beside_foreground(const std::vector<ProcessFacts>& steps) const;
+  bool seems_interrupted(const ProcessFacts& step, const ProcessFacts& shell) const;
   void await_end_beside_young_steps(const std::function<void()>& answer);
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
@@ -112,11 +111,12 @@ class ScriptSteps {
   std::map<pid_t, ProcessFacts>
       su_sessions_;                   // the sessions that su and the like have made, and their makers
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
-  std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
-  std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at a recent check
-  Instant loop_ended_at_{};                // the first check since then that has found none
-  std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
-  std::optional<Span> unseen_;             // from a check until the interruption that has followed it
+  std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
+  std::vector<ProcessFacts> read_steps_;        // those that wrote to the shell's stdin at a recent check
+  Instant loop_ended_at_{};                     // the first check since then that has found none
+  std::vector<ProcessFacts> young_at_release_;  // see young_steps()
+  std::optional<int> status_;                   // the shell's wait status, if on_shell_end() has learnt it
+  std::optional<Span> unseen_;                  // from a check until the interruption that has followed it
   const Instant begun_ = BootClock::now();
   Instant checked_at_ = begun_;  // when the last check began
   OrphanSearch orphans_;

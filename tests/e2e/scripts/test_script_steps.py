@@ -229,24 +229,38 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
     os.kill(service, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("shell, text", [("bash", "trap 'klock release n' EXIT; read x; {}"),
-                                         ("bash", "trap 'timeout 60 klock release n' EXIT; read x; {} | cat"),
-                                         ("bash", "trap 'klock release n' EXIT; read x; flock file {}"),
-                                         ("bash", "trap 'klock release n; cd /' EXIT; read x; {}"),
-                                         ("bash", "trap 'klock release n' EXIT; read x; {} >log 2>&1 & wait"),
-                                         ("dash", "trap 'klock release n; exit 143' TERM; read x; {} & wait")])
-def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_trap(store, shell, text):
-    step = write_step(store, first="echo $$ >early.pid; kill $SCRIPT")
-    script = start(store, "export SCRIPT=$$; echo up; " + text.format(step), shell=shell)
+def in_the_foreground():
+    for number in (signal.SIGINT, signal.SIGQUIT):
+        signal.signal(number, signal.SIG_DFL)
+
+
+def start_with_early_signal(klock, text):
+    """When the script's input ends, its step begins, and sends it TERM at once."""
+    step = write_step(klock, first="echo $$ >early.pid; kill $SCRIPT")
+    script = start(klock, "export SCRIPT=$$; echo up; read x; " + text.format(step), preexec_fn=in_the_foreground)
     wait_until(lambda: script.out, what="held")
+    return script
+
+
+@pytest.mark.parametrize("trap, text", [("klock release n", "{}"), ("timeout 60 klock release n", "{} | cat"),
+                                        ("klock release n", "flock file {}"), ("klock release n; cd /", "{}")])
+def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_trap(store, trap, text):
+    script = start_with_early_signal(store, f"trap '{trap}' EXIT; {text}")
     waiter = store.next_holder_sees("$(cat early.pid)")
     script.popen.stdin.close()
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+@pytest.mark.parametrize("job", ["sleep 1000 & echo $! >pid", "(sleep 1000 & echo $! >pid)"], ids=["service", "orphan"])
+def test_the_release_in_a_trap_does_not_wait_for_the_end_of_a_script_with_a_young_job(on_local, job):
+    """zsh runs this trap at the end of the function."""
+    text = f"trap 'exit 143' TERM; f() {{ {ACQUIRE.format('')}; trap 'klock release n' EXIT; {job}; sleep 0.3; }}; f; klock status n >/dev/null || echo free"
+    assert shells.run(on_local, text + "; kill $(cat pid)", "zsh", preexec_fn=in_the_foreground).out == "free\n"
+
+
 @pytest.mark.parametrize("job", ["sleep 1000 &", "timeout 1000 sleep 1000 &", "(sleep 1000) &", "exec 5< <(exec sleep 1000);"])
 def test_a_release_beside_a_young_job_is_done_when_the_script_goes_on(on_local, job):
-    script = start(on_local, f"trap 'kill $!' EXIT; {job} klock release n; klock run -n n echo free")
+    script = start(on_local, f"trap 'kill $!' EXIT; {job} klock release n; klock status n >/dev/null || echo free")
     assert (script.wait(), script.out) == (0, "free\nnext\n")
 
 

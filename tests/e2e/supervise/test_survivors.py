@@ -80,7 +80,7 @@ def test_the_step_of_a_script_whose_trap_hides_the_signal_is_named(on_local, she
 
 
 def test_a_step_that_outlives_the_release_in_a_trap_is_named(store):
-    job, step = start(store, "acquire", f"trap 'klock release n; cd /' EXIT; {STEP} & read x")
+    job, step = start(store, "acquire", f"trap 'klock release n' EXIT; {STEP} & read x")
     job.send(signal.SIGTERM)
     assert_named(store, job, step)
 

@@ -5,7 +5,7 @@ import re
 
 import pytest
 import redis
-from support.proc import marked, memory_of, wait_until
+from support.proc import marked, memory_of
 
 SECRET = "s3cret-pa55"
 
@@ -60,8 +60,7 @@ def test_config_option_replaces_the_users_file(on_local, tmp_path):
 
 def test_file_can_set_any_option_of_run(store):
     write_config(store, 'wait = 0\nconflict-exit-code = 9\nmessage = "from the file"\n')
-    holder = store.start("run", "n", "--", "sleep", "1000")
-    wait_until(lambda: not store.is_free("n"))
+    holder = store.hold("n")
     done = store.run("run", "n", "true")
     assert done.status == 9 and "from the file" in done.err
     assert holder.status is None

@@ -32,6 +32,7 @@ std::vector<ProcessFacts> consumers_of(const ProcessFacts& shell) {
 SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<ProcessFacts> earlier)
     : hold_id_(std::move(hold_id)),
       session_(getsid(shell)),
+      acquirer_(getppid()),
       earlier_(std::move(earlier)),
       likely_orphans_(shell) {
   const auto facts = facts_of(shell);
@@ -60,8 +61,11 @@ void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vecto
   likely_orphans_.follow_shell();
   if (background_) background_->follow_starter();
   // A shell that waits without any step waits for a process from before the hold, and has probably given it
-  // work.
-  if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
+  // work. At first, however, the shell is still waiting for `klock acquire`.
+  const auto explains_wait = [this](const ProcessFacts& one) {
+    return !is_earlier(one) || one.pid == acquirer_;
+  };
+  if (std::ranges::any_of(awaited, explains_wait)) return;
   for (const ProcessFacts& one : outside_inner_runs(awaited))
     if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
 }

@@ -58,6 +58,7 @@ class SurvivorSearch {
 
   const std::string hold_id_;
   const pid_t session_;
+  const pid_t acquirer_;  // the klock that has started our keeper
   const std::vector<ProcessFacts> earlier_;
   const Instant begun_ = BootClock::now();
   std::vector<ProcessFacts> coprocesses_;  // earlier processes to which the shell can send work

@@ -144,6 +144,15 @@ def test_a_worker_from_before_the_hold_is_named_if_the_script_has_fed_it(on_loca
     assert f"process {worker} (" in forced.out + forced.err
 
 
+def test_the_wait_for_a_slow_acquire_is_no_wait_for_an_earlier_job(on_local):
+    slow_exit = "ASAN_OPTIONS=detect_leaks=0 strace -D -o /dev/null -e trace=exit_group -e inject=exit_group:delay_enter=1s"
+    job = script_up(on_local, f"tail -f /dev/null & {slow_exit} klock acquire n >text; echo up $!; read -r x")
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    wait_until(lambda: not shells.keepers(on_local), what="the keeper has ended")
+    os.kill(int(job.out.split()[1]), signal.SIGKILL)
+    assert "without the lock" not in job.err
+
+
 def test_the_log_names_the_step_of_a_killed_script_with_a_descriptor(on_redis):
     job = shells.start(on_redis, f"exec 3>&1 9>f; klock flock 9; {WORKER} 9>&-; :")
     worker = int(wait_until(lambda: job.out, 10, "the worker runs"))

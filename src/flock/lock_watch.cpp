@@ -131,7 +131,8 @@ void LockWatch::open_probe() {
 // of the host. If the readers end together, the file is free before most of their keepers have had a turn.
 std::optional<LockWatch::Seen> LockWatch::check_in_turn() {
   const Instant missed_since = std::exchange(turn_missed_since_, k_never);
-  if (!lock_.shared || !trusts_list_ || has_known_user()) return check();
+  if (!lock_.shared || !trusts_list_) return check();
+  if (confirm_user()) return Seen::held;
   const Fd turn = bind_abstract("klock-lock-list/" + std::to_string(geteuid()), SOCK_STREAM);
   const bool is_taken = !turn && errno == EADDRINUSE;
   const Instant now = BootClock::now();
@@ -143,12 +144,16 @@ std::optional<LockWatch::Seen> LockWatch::check_in_turn() {
   return Seen::ended;
 }
 
+bool LockWatch::confirm_user() {
+  const Instant now = BootClock::now();
+  if (!has_known_user()) return false;
+  user_seen_at_ = now;
+  if (trusts_list_) probe_.reset();
+  return true;
+}
+
 LockWatch::Seen LockWatch::check() {
-  if (const Instant now = BootClock::now(); has_known_user()) {
-    user_seen_at_ = now;
-    if (trusts_list_) probe_.reset();
-    return Seen::held;
-  }
+  if (confirm_user()) return Seen::held;
   open_probe();
   const Seen seen = check_without_user();
   if (seen == Seen::ended) probe_.reset();

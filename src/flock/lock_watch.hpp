@@ -84,6 +84,7 @@ class LockWatch {
   bool was_closed();
   bool is_among_busy_readers();
   void open_probe();
+  bool confirm_user();
   bool await_exit_of_user() const;
   Seen check_without_user();
   Seen check_in_proc();

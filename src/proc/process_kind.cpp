@@ -52,19 +52,24 @@ bool is_left_in_session(const ProcessFacts& process) {
 
 }  // namespace
 
-ShellCall call_of(const ProcessFacts& shell) {
+ShellCall call_of(const std::vector<std::string>& words) {
   ShellCall call;
-  const std::vector<std::string> words = program_words(shell);
   for (std::size_t i = 1; i < words.size() && call.operand.empty(); ++i) {
     const std::string& word = words[i];
-    if (is_any_of(word, {"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}))
-      ++i;  // skip the option's value
-    else if (!word.starts_with('-') && !word.starts_with('+'))
-      call.operand = word;
-    else if (!word.starts_with("--"))
+    if (word.starts_with("--")) {
+      if (is_any_of(word, {"--rcfile", "--init-file"})) ++i;
+    } else if (word.starts_with('-') || word.starts_with('+')) {
       call.letters += word;
+      if (word.ends_with('o') || word.ends_with('O')) ++i;  // a value follows, as in `-euo pipefail`
+    } else {
+      call.operand = word;
+    }
   }
   return call;
+}
+
+ShellCall call_of(const ProcessFacts& shell) {
+  return call_of(program_words(shell));
 }
 
 bool is_shell(const ProcessFacts& process) {

@@ -17,6 +17,7 @@ struct ShellCall {
   bool has(char letter) const { return letters.find(letter) != std::string::npos; }
 };
 
+ShellCall call_of(const std::vector<std::string>& words);  // beginning with the program
 ShellCall call_of(const ProcessFacts& shell);
 
 bool is_shell(const ProcessFacts& process);

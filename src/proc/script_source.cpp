@@ -58,13 +58,12 @@ ScriptSource::ScriptSource(const ProcessFacts& shell) {
 }
 
 ScriptSource::ScriptSource(const std::string& program, const std::vector<std::string>& argv) {
-  if (argv.empty() || !is_shell_program(program)) {
+  if (!is_shell_program(program)) {
     path_ = program;
     return;
   }
-  const auto operand =
-      std::find_if(argv.begin() + 1, argv.end(), [](auto& word) { return !word.starts_with('-'); });
-  if (operand != argv.end()) (operand[-1].ends_with('c') ? text_ : path_) = *operand;
+  const ShellCall call = call_of(argv);
+  (call.has('c') ? text_ : path_) = call.operand;
 }
 
 std::string ScriptSource::read() const {

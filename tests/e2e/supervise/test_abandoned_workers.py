@@ -418,3 +418,8 @@ def test_a_worker_with_a_log_is_known_by_the_text_of_the_script(on_local, line, 
     wait_until(lambda: not shells.keepers(on_local), 10, "no keeper is left")
     os.kill(worker, signal.SIGKILL)
     assert (status, f"process {worker} (" in job.err + on_local.run("log").out) == (0, is_named)
+
+
+@pytest.mark.parametrize("options", ["-o pipefail", "-euo pipefail", "--norc", "+H -O extglob"])
+def test_a_script_is_found_behind_the_options_of_its_shell(on_local, options):
+    end_named(*start_job(on_local, f"klock run n bash {options} job", "exec 3>&1; exec >>log 2>&1\ntail -f /dev/null &\necho $! >&3"))

@@ -41,7 +41,9 @@ bool await_keeper_of_ended_script(const Busy& busy) {
   for (const pid_t keeper : all_keepers())
     for (const std::string& id : {busy.holder->id, id_for_deferred_release(busy.holder->id)})
       if (has_hold_label(keeper, id)) return await_end_of_label(keeper, id, limit);
-  return true;  // the keeper may have released since the store has answered
+  // The keeper may have released since the store has answered. A needless attempt would count in the
+  // statistics, and neither a run nor a cooldown has a keeper.
+  return !busy.holder->who.has_result && !busy.cooldown && !busy.holder->cooldown;
 }
 
 }  // namespace

@@ -7,7 +7,7 @@ import time
 
 import pytest
 from support import shells
-from support.proc import SLOW, alive, children, guard_of, holds_for, memory_of, process, wait_until
+from support.proc import SLOW, alive, children, guard_of, holds_for, memory_of, process, wait_until, wipe_out
 
 SHORT_TTL = 0.6 * SLOW
 
@@ -355,3 +355,15 @@ def test_nonblock_tries_again_if_the_keeper_has_released_since_the_refusal(on_lo
     wait_until(lambda: "/proc" in following.err or following.status is not None, what="it searches for the keeper")
     os.kill(keeper, signal.SIGCONT)
     assert following.wait() == 0
+
+
+def test_nonblock_is_refused_once_by_a_cooldown(store):
+    assert store.run("run", "--min-hold", "1h", "n", "true").status == 0
+    assert store.run("run", "-n", "n", "true").status == 75
+    assert store.run("log").out.count("timed_out") == 1
+
+
+def test_nonblock_is_refused_once_by_the_lease_of_a_killed_run(on_redis):
+    wipe_out(on_redis.hold("n", "--ttl", "1h"))
+    assert on_redis.run("run", "-n", "n", "true").status == 75
+    assert on_redis.run("log").out.count("timed_out") == 1

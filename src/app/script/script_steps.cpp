@@ -452,21 +452,16 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!is_our_proc()) return {};
   if (!shell_.has_ended()) return survivors_.lasting_background_workers();
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
-  // The lock is free already, so a step that we have never seen at work gets no time to end.
-  if (is_interruption(status) || (status != 0 && has_trap_for_term(last_shell_))) {
-    std::vector<ProcessFacts> young = outside_inner_runs(young_at_release_);
-    std::erase_if(young, [this](const ProcessFacts& one) {
-      return one.started + k_time_to_settle < checked_at_ || getsid(one.pid) != session_ ||
-             may_outlive_hold(facts_of(one.pid).value_or(one)) || has_ended(one);
-    });
-    if (!young.empty()) return young;
-  }
+  std::vector<ProcessFacts> unseen = young_at_release_;
+  std::erase_if(unseen,
+                [this](const ProcessFacts& one) { return one.started + k_time_to_settle < checked_at_; });
   return survivors_.find({.shell = last_shell_,
                           .status = status,
                           .was_stopped = was_stopped,
                           .is_interactive = is_interactive_,
                           .children = all_at_last_check_,
-                          .descendants = below_at_last_check_});
+                          .descendants = below_at_last_check_,
+                          .unseen_steps = unseen});
 }
 
 std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const {

@@ -126,7 +126,25 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
   return found;
 }
 
+// The lock is free already, so a step that no check has seen at work gets no time to end.
+std::vector<ProcessFacts> SurvivorSearch::interrupted_steps(const ScriptEnd& end) const {
+  if (!is_interruption(end.status) && (end.status == 0 || !has_trap_for_term(end.shell))) return {};
+  std::vector<ProcessFacts> steps = outside_inner_runs(end.unseen_steps);
+  std::erase_if(steps, [&](const ProcessFacts& one) {
+    return getsid(one.pid) != session_ || is_under_nohup(facts_of(one.pid).value_or(one), end.shell) ||
+           has_ended(one);
+  });
+  return steps;
+}
+
 std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
+  std::vector<ProcessFacts> found = interrupted_steps(end);
+  for (ProcessFacts& one : lasting(end))
+    if (!is_one_of(found, one)) found.push_back(std::move(one));
+  return found;
+}
+
+std::vector<ProcessFacts> SurvivorSearch::lasting(const ScriptEnd& end) const {
   const bool has_succeeded = end.has_succeeded();
   if (auto tails = lasting_tails(end.shell); !tails.empty()) return tails;
   // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.

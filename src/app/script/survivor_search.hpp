@@ -22,8 +22,9 @@ class SurvivorSearch {
     int status;                 // the shell's wait status; 0 if it is unknown
     bool was_stopped;           // by the keeper
     bool is_interactive;
-    const std::vector<ProcessFacts>& children;     // of the shell, when it was last seen
-    const std::vector<ProcessFacts>& descendants;  // of those children
+    const std::vector<ProcessFacts>& children;      // of the shell, when it was last seen
+    const std::vector<ProcessFacts>& descendants;   // of those children
+    const std::vector<ProcessFacts>& unseen_steps;  // children at the release that no check has seen at work
 
     bool was_interrupted() const { return was_stopped || is_interruption(status); }
     bool has_succeeded() const { return !was_stopped && status == 0; }
@@ -55,6 +56,8 @@ class SurvivorSearch {
   bool is_earlier(const ProcessFacts& child) const { return is_one_of(earlier_, child); }
   std::vector<ProcessFacts> earlier_workers() const;
   std::vector<ProcessFacts> candidates(const ScriptEnd& end) const;
+  std::vector<ProcessFacts> interrupted_steps(const ScriptEnd& end) const;
+  std::vector<ProcessFacts> lasting(const ScriptEnd& end) const;
 
   const std::string hold_id_;
   const pid_t session_;

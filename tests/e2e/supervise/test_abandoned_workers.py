@@ -423,3 +423,17 @@ def test_a_worker_with_a_log_is_known_by_the_text_of_the_script(on_local, line, 
 @pytest.mark.parametrize("options", ["-o pipefail", "-euo pipefail", "--norc", "+H -O extglob"])
 def test_a_script_is_found_behind_the_options_of_its_shell(on_local, options):
     end_named(*start_job(on_local, f"klock run n bash {options} job", "exec 3>&1; exec >>log 2>&1\ntail -f /dev/null &\necho $! >&3"))
+
+
+def test_a_young_step_does_not_hide_an_older_worker(on_local):
+    text = f"""{ACQUIRE} trap 'klock release n; exit 143' TERM; setsid -f sh -c 'echo $$; exec sleep 1000'; read -r x
+               sleep 1000 & echo $!; kill $$"""
+    job = shells.start(on_local, text)
+    wait_until(lambda: job.out, what="the worker runs")
+    shells.await_keeper_check(on_local)
+    assert shells.finish(job) == 143
+    wait_until(lambda: not shells.keepers(on_local), 10, "the keeper has ended")
+    survivors = [pid for pid in job.out.split() if alive(pid)]
+    for pid in survivors:
+        os.kill(int(pid), signal.SIGKILL)
+    assert survivors and all(f"{pid} (" in job.err for pid in survivors)

@@ -111,6 +111,10 @@ bool is_klock(const ProcessFacts& process) {
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
 }
 
+bool runs_subcommand(const ProcessFacts& process, std::string_view subcommand) {
+  return is_klock(process) && std::ranges::count(process.words(), subcommand) > 0;
+}
+
 bool is_keeper(const ProcessFacts& process) {
   return process.name == k_keeper_name && process.only_forked && !is_shell(process);
 }

@@ -41,6 +41,8 @@ bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor);
 // Whether the process is named "klock" or "flock", or has the same name as our own process. A "flock" may be
 // a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
+// Guesses whether the process is a klock with that subcommand. Any of its arguments counts.
+bool runs_subcommand(const ProcessFacts& process, std::string_view subcommand);
 // False for a program or script that merely has the name of a guard or keeper.
 bool is_guard(const ProcessFacts& process);
 bool is_keeper(const ProcessFacts& process);

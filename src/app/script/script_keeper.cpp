@@ -219,8 +219,7 @@ class Script final : public KeptWork {
   int count_acquires(pid_t step) {
     const auto facts = facts_of(step);
     if (!facts || facts->only_forked) return 0;
-    if (!is_klock(*facts) || std::ranges::count(facts->words(), "acquire") == 0)
-      return acquires_in_a_row_ = 0;
+    if (!runs_subcommand(*facts, "acquire")) return acquires_in_a_row_ = 0;
     return ++acquires_in_a_row_;
   }
 

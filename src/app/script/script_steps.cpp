@@ -34,7 +34,7 @@ std::vector<ProcessFacts> without_our_callers(std::vector<ProcessFacts> children
 }
 
 bool is_release(const ProcessFacts& process) {
-  return is_klock(process) && std::ranges::count(process.words(), "release") > 0;
+  return runs_subcommand(process, "release");
 }
 
 // Groups children of one shell, which are in the order of their birth, into pipelines.

@@ -13,10 +13,6 @@ DROPPED = "env -u KLOCK_TOKEN -u KLOCK_HELD"
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
 
 
-def in_the_foreground():
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-
-
 @pytest.mark.parametrize("outer, inner", [("n", "n"), ("n", "-n n"), ("--slots 1 n", "--slots 1 n"), ("--also n z", "--also n a")])
 def test_a_run_joins_the_run_around_it(store, outer, inner):
     done = shells.run(store, f"klock run {outer} -- {CLEAN} klock run {inner} -- klock run -n {inner} -- klock check n")
@@ -90,7 +86,7 @@ def test_wait_does_not_wait_for_its_caller(store, before):
     '(until test -e held; do sleep 0.02; done; env --default-signal klock run -v n echo second) &'
     ' eval "$(klock acquire n)"; touch held; WORK'])
 def test_a_contender_in_the_background_waits_for_the_lock(store, text):
-    script = shells.start(store, text.replace("WORK", UNTIL_GO + "; echo first"), "dash", preexec_fn=in_the_foreground)
+    script = shells.start(store, text.replace("WORK", UNTIL_GO + "; echo first"), "dash", preexec_fn=shells.in_the_foreground)
     wait_until(lambda: "waiting for" in script.err, what="it waits")
     store.let("go")
     wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")

@@ -229,15 +229,10 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
     os.kill(service, signal.SIGKILL)
 
 
-def in_the_foreground():
-    for number in (signal.SIGINT, signal.SIGQUIT):
-        signal.signal(number, signal.SIG_DFL)
-
-
 def start_with_early_signal(klock, text):
     """When the script's input ends, its step begins, and sends it TERM at once."""
     step = write_step(klock, first="echo $$ >early.pid; kill $SCRIPT")
-    script = start(klock, "export SCRIPT=$$; echo up; read x; " + text.format(step), preexec_fn=in_the_foreground)
+    script = start(klock, "export SCRIPT=$$; echo up; read x; " + text.format(step), preexec_fn=shells.in_the_foreground)
     wait_until(lambda: script.out, what="held")
     return script
 
@@ -255,7 +250,7 @@ def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_tr
 def test_the_release_in_a_trap_does_not_wait_for_the_end_of_a_script_with_a_young_job(on_local, job):
     """zsh runs this trap at the end of the function."""
     text = f"trap 'exit 143' TERM; f() {{ {ACQUIRE.format('')}; trap 'klock release n' EXIT; {job}; sleep 0.3; }}; f; klock status n >/dev/null || echo free"
-    assert shells.run(on_local, text + "; kill $(cat pid)", "zsh", preexec_fn=in_the_foreground).out == "free\n"
+    assert shells.run(on_local, text + "; kill $(cat pid)", "zsh", preexec_fn=shells.in_the_foreground).out == "free\n"
 
 
 @pytest.mark.parametrize("job", ["sleep 1000 &", "timeout 1000 sleep 1000 &", "(sleep 1000) &", "exec 5< <(exec sleep 1000);"])

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Scripts in real shells that use klock."""
 import os
+import signal
 import subprocess
 
 from .proc import marked, status_field, wait_until
@@ -15,6 +16,12 @@ HOLD_IN_FISH = "klock acquire --shell fish {words} | source; or exit; echo up $K
 
 def environment(klock):
     return {"PATH": os.path.dirname(klock.path) + ":" + klock.env["PATH"]}
+
+
+def in_the_foreground():
+    """A `preexec_fn` for a script that must not look like a background job, even if the tests are one."""
+    for number in (signal.SIGINT, signal.SIGQUIT):
+        signal.signal(number, signal.SIG_DFL)
 
 
 def start(klock, text, shell="bash", **options):

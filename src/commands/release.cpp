@@ -83,10 +83,9 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
 
 // A helper that has not evaluated the text of its own `acquire` has only the token of its caller.
 void warn_of_unevaluated_hold(const ScriptHold& held) {
+  if (variable_text("KLOCK_MODE") == "exclusive") return;
   const std::vector<HoldPlace> places = known_places({held.token});
-  if (places.empty() || places.front().owner == 0 || places.front().owner == getppid() ||
-      variable_text("KLOCK_MODE") == "exclusive")
-    return;
+  if (places.empty() || places.front().owner == 0 || places.front().owner == getppid()) return;
   const auto state = held.context.store->inspect(held.lock, BootClock::now() + k_time_for_other_holds, {});
   const auto is_of_our_shell = [](const Holder& one) {
     return one.who.pid == getppid() && is_from_here(one.who);

@@ -179,13 +179,15 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
 
 // A run has only one store, so a further name takes all of its names away from the store of its caller.
 void warn_of_parted_names(const std::vector<std::string>& names, const LockRequest& request) {
-  if (names.size() == 1 || has_store_option(request.flags)) return;
+  if (names.size() == 1 || has_store_option(request.flags) || known_tokens().empty()) return;
+  const auto settings = load_settings(request.flags);
+  if (!settings) return;
+  const auto is_here = [&](const InheritedHold& hold) { return has_same_locks(hold.place.store, *settings); };
   for (const std::string& name : names) {
     const std::vector<InheritedHold> holds = callers_holds({name}, request.flags, std::nullopt);
-    const InheritedHold* const hold = first_still_held(holds, name);
-    if (hold == nullptr) continue;
-    const auto settings = load_settings(request.flags);
-    if (!settings || has_same_locks(hold->place.store, *settings)) continue;
+    if (std::ranges::all_of(holds, is_here)) continue;
+    if (const InheritedHold* const hold = first_still_held(holds, name); hold == nullptr || is_here(*hold))
+      continue;
     return Messenger(settings->verbosity.value)
         .tell(about(name,
                     "warning: with --also, this name does not use the store and prefix of its caller's hold",

@@ -145,19 +145,23 @@ std::vector<ProcessFacts> ScriptSteps::young_steps() const {
   return steps;
 }
 
-// Whether the release seems to come from a trap that has interrupted the shell's wait for the young `step`. A
-// background job ignores signals and reads /dev/null. But a program may reset its signals, and a new fork or
-// `<(step)` shows neither sign, so in doubt the script's text has to agree.
-bool ScriptSteps::seems_interrupted(const ProcessFacts& step, const ProcessFacts& shell) const {
+// Whether the release seems to come from a trap that has interrupted the shell's wait for one of the young
+// `steps`. A background job ignores signals and reads /dev/null. But a program may reset its signals, and a
+// new fork or `<(step)` shows neither sign, so in doubt the script's text has to agree.
+bool ScriptSteps::seems_interrupted(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const {
   const auto reads_nothing = [](const ProcessFacts& one) {
     return link_target(one.path("fd/0")) == "/dev/null";
   };
-  if (step.ignores(SIGINT) || step.ignores(SIGQUIT) || (reads_nothing(step) && !reads_nothing(shell)))
-    return false;
-  const ino_t output = pipe_at(step.path("fd/1"));
-  const bool is_plain = !step.only_forked && !reads_nothing(step) && getpgid(step.pid) == group_ &&
-                        (output == 0 || output == pipe_at(shell.path("fd/1")));
-  return (is_plain && std::ranges::any_of(children(), is_release)) ||
+  std::erase_if(steps, [&](const ProcessFacts& step) {
+    return step.ignores(SIGINT) || step.ignores(SIGQUIT) || (reads_nothing(step) && !reads_nothing(shell));
+  });
+  if (steps.empty()) return false;
+  const auto is_plain = [&](const ProcessFacts& step) {
+    const ino_t output = pipe_at(step.path("fd/1"));
+    return !step.only_forked && !reads_nothing(step) && getpgid(step.pid) == group_ &&
+           (output == 0 || output == pipe_at(shell.path("fd/1")));
+  };
+  return (std::ranges::any_of(steps, is_plain) && std::ranges::any_of(children(), is_release)) ||
          ScriptText(shell).releases_only_to_end();
 }
 
@@ -171,9 +175,7 @@ void ScriptSteps::await_end_beside_young_steps(const std::function<void()>& answ
       !(shell->catches(SIGTERM) || last_shell_.catches(SIGTERM)))
     return;
   young_at_release_ = young_steps();
-  if (std::ranges::none_of(young_at_release_,
-                           [&](const ProcessFacts& step) { return seems_interrupted(step, *shell); }))
-    return;
+  if (!seems_interrupted(young_at_release_, *shell)) return;
   answer();
   await_end_of_shell_or(young_at_release_);
   if (shell_.has_ended() && fatal_signal(shell_.wait_status().value_or(0)) != 0)

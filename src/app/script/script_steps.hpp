@@ -70,7 +70,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> children() const;
   std::vector<ProcessFacts> young_steps() const;
   void await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const;
-  bool seems_interrupted(const ProcessFacts& step, const ProcessFacts& shell) const;
+  bool seems_interrupted(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   void await_end_beside_young_steps(const std::function<void()>& answer);
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;

@@ -11,6 +11,7 @@
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
 #include "proc/procfs.hpp"
+#include "store/open.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
@@ -57,10 +58,13 @@ bool is_locked_by_stranger(const std::string& path) {
   });
 }
 
-bool is_known_to_be_held(const std::string& name, const Context& context) {
-  const LockName lock{name, context.settings.prefix.value + name};
-  const auto state = context.store->inspect(lock, BootClock::now() + k_time_for_warning, {});
+bool is_known_to_be_held(const LockName& lock, LockStore& store) {
+  const auto state = store.inspect(lock, BootClock::now() + k_time_for_warning, {});
   return state && !state->holders.empty();
+}
+
+bool is_known_to_be_held(const std::string& name, const Context& context) {
+  return is_known_to_be_held(LockName{name, context.settings.prefix.value + name}, *context.store);
 }
 
 // The names that begin with `start` and that a job in the log has taken, oldest first.
@@ -131,7 +135,8 @@ std::vector<std::string> names_in_list(const std::string& name) {
 }
 
 // One of those locks that is held now, or "".
-std::string held_name_in_list(const std::string& name, const Context& context, Instant deadline) {
+std::string held_name_in_list(const std::string& name, const Context& context) {
+  const Instant deadline = BootClock::now() + k_time_for_warning;
   for (std::string& item : is_list_or_range(name) ? names_in_list(name) : std::vector<std::string>())
     if (BootClock::now() < deadline && is_known_to_be_held(item, context)) return std::move(item);
   return {};
@@ -173,6 +178,38 @@ void warn_of_variable_in_name(const std::string& name, const Context& context) {
   if (!has_braced_variable(name) && has_unexpanded_variable(name))
     context.say.tell(about(name, "warning: the name '" + name + "' contains a variable that was not expanded",
                            {}, "it is taken as it stands"));
+}
+
+// `App::Job` is an ordinary name, so `db::import` counts as a slip only beside jobs such as `db:eu:import`.
+void warn_of_empty_middle(const std::string& name, const Context& context) {
+  const std::size_t gap = name.find("::");
+  if (gap == name.npos) return;
+  for (const std::string& other : names_of_jobs(name.substr(0, gap + 1), context))
+    if (const std::size_t end = other.find(':', gap + 1);
+        other != name && end != other.npos && other.substr(end) == name.substr(gap + 1))
+      return context.say.tell(
+          about(name, "warning: this name lacks the middle part of '" + other + "', and so is another lock",
+                {}, "is a variable empty?"));
+}
+
+// An empty prefix is valid, but `--prefix "$UNSET"` gives the same words.
+void warn_of_empty_prefix(const LockRequest& request, const Context& context) {
+  if (context.settings.prefix.origin != Origin::flag || !context.settings.prefix.value.empty()) return;
+  RawValues flags = request.flags;
+  flags.erase("prefix");
+  const auto usual = load_settings(flags);
+  if (!usual || usual->prefix.value.empty()) return;
+  const LockName lock{request.name, usual->prefix.value + request.name};
+  if (is_known_to_be_held(lock, *open_store(usual->url, usual->prefix.value)))
+    context.say.tell(
+        about(request.name,
+              "warning: --prefix is empty, so this is not the lock '" + lock.key + "', which is in use",
+              context.store->describe(), "is a variable empty? For a key without a prefix, use --key"));
+}
+
+void warn_of_uncovered_lock(const std::string& name, const std::string& other, const Context& context) {
+  context.say.tell(about(name, "warning: this lock does not cover '" + other + "', which is in use", {},
+                         "name each lock on its own"));
 }
 
 void warn_of_pattern_or_list(const RunRequest& request, const Context& context) {
@@ -217,6 +254,7 @@ void warn_of_prefixed_name(const std::string& name, const Context& context) {
 void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context) {
   warn_of_prefixed_name(name, context);
   warn_of_lock_file(name, is_maintenance, context);
+  warn_of_empty_middle(name, context);
   // A line of cron always has the same spelling, and should not cause mail.
   if ((name.starts_with("./") || name.starts_with("../")) && isatty(STDERR_FILENO) != 0)
     context.say.tell(about(name, "warning: this is only a name, so another path to the file is another lock",
@@ -227,15 +265,15 @@ void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, c
   if (request.items.empty() && !flock_path(request.name))
     warn_of_missing_part(request.key.value_or(request.name), request.name, context);
   // For maintenance, warn_of_several_names() needs no such proof.
-  if (const std::string item =
-          request.key || is_maintenance
-              ? ""
-              : held_name_in_list(request.name, context, BootClock::now() + k_time_for_warning);
+  if (const std::string item = request.key || is_maintenance ? "" : held_name_in_list(request.name, context);
       !item.empty())
     context.say.tell(about(request.name,
                            "warning: this is one name, and does not cover '" + item + "', which is in use",
                            {}, "use --one-of for any one of several locks, or run --also for all"));
-  if (!request.key) return warn_of_similar_lock(request.name, is_maintenance, context);
+  if (!request.key) {
+    warn_of_empty_prefix(request, context);
+    return warn_of_similar_lock(request.name, is_maintenance, context);
+  }
   const Capabilities& store = context.store->capabilities();
   if (store.host_only && request.key->starts_with('/'))
     warn_of_lock_file(*request.key, is_maintenance, context);
@@ -262,18 +300,18 @@ void warn_of_several_names(const AcquireRequest& request, const Context& context
     warn("this lock does not cover '" + item + "'");
 }
 
-void warn_of_busy_items(const std::string& name, const Context& context) {
-  const auto warn = [&](const std::string& item) {
-    context.say.tell(about(name, "warning: this lock does not cover '" + item + "', which is in use", {},
-                           "wait for each lock on its own"));
-  };
+void warn_of_slips_in_free_name(const std::string& name, const Context& context) {
   warn_of_variable_in_name(name, context);
   warn_of_missing_part(name, name, context);
-  const Instant deadline = BootClock::now() + k_time_for_warning;
-  if (const std::string item = held_name_in_list(name, context, deadline); !item.empty()) return warn(item);
-  const auto items = context.store->list(name + ":*", deadline, {});
+  warn_of_empty_middle(name, context);
+  if (const std::string item = held_name_in_list(name, context); !item.empty())
+    warn_of_uncovered_lock(name, item, context);
+}
+
+void warn_of_busy_items(const std::string& name, const Context& context) {
+  const auto items = context.store->list(name + ":*", BootClock::now() + k_time_for_warning, {});
   if (items && !items->empty() && !item_used_instead_of(name, context).empty())
-    warn(items->front().lock.name);
+    warn_of_uncovered_lock(name, items->front().lock.name, context);
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed) {

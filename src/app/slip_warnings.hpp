@@ -26,7 +26,10 @@ void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, c
 // For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
 // ms at most.
 void warn_of_several_names(const AcquireRequest& request, const Context& context);
-// Likewise for `wait`, once it has found the name free. Takes 750 ms at most.
+// For a name that `status` or `wait` has found free. Asks the store only about an unusual name, for 750 ms at
+// most.
+void warn_of_slips_in_free_name(const std::string& name, const Context& context);
+// For a name that `wait` has found free, and that may be meant as all items of a pool. Takes 750 ms at most.
 void warn_of_busy_items(const std::string& name, const Context& context);
 // For the real `path` of the file of `klock flock`. `typed` is the path as the user wrote it, if any.
 void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed = {});

@@ -7,6 +7,7 @@
 #include "output/message.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
+#include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
 #include <sys/stat.h>
@@ -88,6 +89,13 @@ bool follows_a_switch(const ParsedWords& words) {
   return !words.has_double_dash && words.command.size() > 1 && has_item("true, false", words.command[0]);
 }
 
+// Whether the line is like `-s 2 ./job.sh`, where -s is meant as --slots.
+bool is_count_of_slots(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  return !words.has_double_dash && !words.has_option_after_operand && !words.options.empty() &&
+         words.options.back().written() == "-s" && name.size() <= 2 && to_number<unsigned>(name);
+}
+
 // Whether the line is like `bash ./job.sh`: the name is a program, and the command is its script.
 bool is_program_and_script(const ParsedWords& words) {
   const std::string& name = words.operands.front();
@@ -141,6 +149,7 @@ std::string slip_in_name(const ParsedWords& words) {
   const std::string taken = "'" + name + "' was taken as the lock's name";
   if (begins_with_typographic_dash(name))
     return taken + ", as its dash is a typographic one; retype the option";
+  if (is_count_of_slots(words)) return taken + ", and -s as --shared; write --slots or --shared in full";
   if (follows_a_switch(words) && !is_amount(name))
     return "'" + words.command.front() + "' was taken as the command; a switch takes no value";
   if (has_its_own_c(words))

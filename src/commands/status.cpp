@@ -30,6 +30,7 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
                                    : locks_listed_as(context, lock, deadline, Interrupt{}));
       if (others.empty()) {
         warn_of_slips_in_name(name, std::nullopt, context);
+        warn_of_slips_in_free_name(name, context);
         warn_unless_surely_free(context, name);
       } else {
         found = std::move(others);

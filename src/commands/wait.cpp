@@ -142,7 +142,10 @@ int wait_until_free(const WaitRequest& request) {
   if (lock->name != request.name) warn_of_slips_in_path(request.name, *context);
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
-  if (end->status == k_exit_ok && !request.key) warn_of_busy_items(request.name, *context);
+  if (end->status == k_exit_ok && !request.key) {
+    warn_of_slips_in_free_name(request.name, *context);
+    warn_of_busy_items(request.name, *context);
+  }
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

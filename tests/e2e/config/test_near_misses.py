@@ -137,3 +137,35 @@ def test_a_key_that_stands_for_a_lock_of_another_kind(on_postgres, on_local):
 
 def test_acquire_warns_of_a_name_that_lacks_a_part(on_local):
     assert "lack a part" in shells.run(on_local, 'eval "$(klock acquire "backup-$UNSET")"; :').err
+
+
+def test_a_name_with_an_empty_middle(store):
+    for name in "db::import", "db::import", "db::eu::import", "db:eu:export", "db::import", "db:eu:import":
+        assert store.run("run", name, "true").err == ""
+    for words in ("run", "db::import", "true"), ("run", "--also", "db::import", "n", "true"), ("status", "db::import"), ("wait", "db::import"):
+        assert "lacks the middle part of 'db:eu:import'" in store.run(*words).err
+
+
+@pytest.mark.parametrize("usual", ["klock:", "app:"])
+def test_an_empty_prefix_beside_the_usual_one(store, usual):
+    def errors(*options):
+        done = store.run("run", *options, "n", "true", env={"KLOCK_PREFIX": usual})
+        assert done.status == 0
+        return done.err
+
+    assert errors("--prefix", "") == ""
+    store.hold("n", "--prefix", usual)
+    assert f"not the lock '{usual}n'" in errors("--prefix", "") and errors("--key", "n") == ""
+
+
+@pytest.mark.parametrize("name, warning", [("job,other", "does not cover 'job'"), ("$NAME", "not expanded"), ("job-", "lack a part"), ("a,b", "")])
+def test_the_status_of_a_name_with_a_slip(on_local, name, warning):
+    on_local.hold("job")
+    done = on_local.run("status", name)
+    assert (done.status, bool(done.err)) == (1, bool(warning)) and warning in done.err
+
+
+@pytest.mark.parametrize("words, warns", [("-s 1", True), ("-ns 12", True), ("--shared 1", False), ("1 -s", False), ("-s 4711", False), ("-s 1 --", False)])
+def test_a_count_after_the_letter_of_shared(on_local, words, warns):
+    done = on_local.run("run", *words.split(), "true")
+    assert (done.status, "-s as --shared" in done.err, bool(done.err)) == (0, warns, warns)

@@ -182,11 +182,11 @@ def test_lost_when_the_record_is_taken_away(store, request):
 
 @pytest.mark.parametrize("mode", ["-x", "-s"])
 def test_expired_is_told_by_whoever_comes_next(on_redis, mode):
-    holder = on_redis.hold("n", mode, "--ttl", "1s")
+    holder = on_redis.hold("n", mode, "--ttl", f"{SLOW}s")
     wipe_out(holder)
     assert on_redis.run("run", "n", "--", "true", **EXPIRY).status == 0
     event = only(on_redis, "expired")
-    assert event["id"] == events_of(on_redis)[0]["id"] and event["held_ms"] >= 900
+    assert event["id"] == events_of(on_redis)[0]["id"] and event["held_ms"] >= 900 * SLOW
     assert [kind for kind in kinds(on_redis) if kind != "waiting"] == ["acquired", "expired", "acquired", "released"]
 
 
@@ -210,7 +210,7 @@ def test_renewed_late(on_redis, redis):
 
 
 def test_reclaimed(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "1s", "--on-gone", "reclaim")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s", "--on-gone", "reclaim")
     client.delete("klock:n")
     wait_until(lambda: "reclaimed" in kinds(on_redis), what="it is taken back")
     holder.send(signal.SIGTERM)
@@ -458,7 +458,7 @@ def test_a_loss_without_contact_is_told_once(on_redis):
 
 
 def test_a_loss_that_was_found_out_is_no_expiry_as_well(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "1s")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
     client.delete("klock:n")
     assert holder.wait() == 79
     assert on_redis.run("run", "n", "--", "true").status == 0

@@ -87,7 +87,7 @@ def test_the_host_name_is_verified_too(make_klock, server, authority):
 
 
 def test_the_lease_is_renewed(on_tls):
-    done = on_tls.run("run", "--ttl", "1s", "n", "--", "sleep", "4", timeout=20)
+    done = on_tls.run("run", "--ttl", f"{SLOW}s", "n", "--", "sleep", f"{4 * SLOW}", timeout=20)
     assert done.status == 0 and not done.err
 
 

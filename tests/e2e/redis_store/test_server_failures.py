@@ -196,7 +196,7 @@ def test_unknown_database_is_a_configuration_error(make_klock, redis):
 
 
 def test_a_waiter_gives_up_when_the_server_stays_away(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "1s")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
     waiter = on_redis.start("run", "-w", "2s", "n", "--", "echo", "ran")
     wait_until(lambda: on_redis.waiters("n") == 1)
     redis.kill()

@@ -255,7 +255,7 @@ def test_release_with_the_server_gone_keeps_the_commands_status_and_says_so(on_r
 
 
 def test_short_lease_and_a_busy_machine(on_redis, sections, client):  # C30
-    started = [on_redis.start("run", "--ttl", "1s", "n", "--", *sections.command(f"s{i}", 150)) for i in range(12)]
+    started = [on_redis.start("run", "--ttl", f"{SLOW}s", "n", "--", *sections.command(f"s{i}", int(150 * SLOW))) for i in range(12)]
     assert [running.wait(20) for running in started] == [0] * 12
     assert len(sections.check()) == 12
 

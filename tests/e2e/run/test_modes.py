@@ -3,7 +3,7 @@
 import signal
 
 import pytest
-from support.proc import holds_for, wait_until
+from support.proc import SLOW, holds_for, wait_until
 
 
 def end(*holders):
@@ -114,7 +114,7 @@ def test_nobody_may_wait(store):
 
 @pytest.mark.parametrize("mode", [("-s",), ("--slots", "3")])
 def test_all_of_several_take_their_records_back_with_on_gone_reclaim(on_redis, client, mode):
-    words = [*mode, "--ttl", "1s", "--on-gone", "reclaim"]
+    words = [*mode, "--ttl", f"{SLOW}s", "--on-gone", "reclaim"]
     holders = [on_redis.hold("n", *words, command="until test -e go; do sleep 0.02; done") for _ in range(3)]
     client.flushall()
     wait_until(lambda: len(on_redis.state("n")["holders"]) == 3, what="all are back")

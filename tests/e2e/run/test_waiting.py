@@ -169,7 +169,7 @@ def test_holder_that_is_wiped_out_is_followed_when_its_lease_ends(on_redis, sect
 
 
 def test_waiter_outlives_a_restart_of_the_server(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "1s")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
     waiter = on_redis.queue("n", 1, "echo", "mine")[0]
     redis.kill()
     assert holds_for(lambda: waiter.status is None, 0.5)
@@ -201,14 +201,14 @@ def test_foreign_key_without_expiry_and_a_wait_limit(on_redis, client):  # R19
 
 def test_lost_bookkeeping_is_repaired(on_redis, redis, client, sections):  # R31
     """Each key beside the lock vanishes once; everybody is served, and nobody sees an error of a script."""
-    holder = on_redis.hold("n", "--ttl", "1s")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
     beside = redis.keys("klock:n")
-    waiters = on_redis.queue("n", 2, *sections.command("{}", 1), options=("--ttl", "1s"))
+    waiters = on_redis.queue("n", 2, *sections.command("{}", 1), options=("--ttl", f"{SLOW}s"))
     beside = sorted({*beside, *redis.keys("klock:n")} - {"klock:n"})
     assert beside
     for number, key in enumerate(beside):
         client.delete(key)
-        extra = on_redis.start("run", "--ttl", "1s", "n", "--", *sections.command(f"extra{number}", 1))
+        extra = on_redis.start("run", "--ttl", f"{SLOW}s", "n", "--", *sections.command(f"extra{number}", 1))
         waiters.append(extra)
         wait_until(lambda n=number: on_redis.waiters("n") >= 1, what="queued")
     holder.send(signal.SIGTERM)

@@ -66,7 +66,7 @@ def test_renew_of_what_is_not_ours(store, held):
 
 
 def test_renew_of_a_lost_lease(on_redis, client):
-    done = on_redis.run("acquire", "--no-keeper", "--ttl", "300ms", "n")
+    done = on_redis.run("acquire", "--no-keeper", "--ttl", f"{SLOW}s", "n")
     token = re.search("[0-9a-f]{32}", done.out)[0]
     wait_until(lambda: not client.exists("klock:n"), what="expired")
     for command in ("renew", "check", "release"):
@@ -144,7 +144,7 @@ echo $(klock check n; echo $?) $(klock renew -q --ttl 60s n; echo $?) $(klock re
 wait $!; echo status $?; read -r line; exit 0"""
 
 
-@pytest.mark.parametrize("words", ["-m why --ttl 900ms", "-m why --for 20s", "-m why --no-keeper --ttl 60s"])
+@pytest.mark.parametrize("words", [f"-m why --ttl {SLOW}", "-m why --for 20s", "-m why --no-keeper --ttl 60s"])
 def test_released_hold_is_left_to_a_run_that_has_joined(store, words):
     script = shells.start(store, LEFT.format(words=words, deeper="klock check n; echo within $?; klock run -n n -- echo deeper; "))
     wait_until(lambda: "\n" in script.out or script.status is not None, what="released")
@@ -155,7 +155,7 @@ def test_released_hold_is_left_to_a_run_that_has_joined(store, words):
     store.let("deeper")
     wait_until(lambda: "deeper" in script.out, what="joined through the one that has joined")
     assert "within 0" in script.out
-    assert holds_for(lambda: waiter.status is None and "status" not in script.out and script.status is None, 0.6)
+    assert holds_for(lambda: waiter.status is None and "status" not in script.out and script.status is None, 0.7 * SLOW)
     store.let("go")
     wait_until(lambda: "status" in script.out, what="the run ends")
     assert "status 5" in script.out and script.err == ""
@@ -221,7 +221,7 @@ def test_lease_without_a_keeper(store):
 
 
 def test_lease_without_a_keeper_ends(store):
-    assert store.run("acquire", "--no-keeper", "--ttl", "400ms", "n").status == 0
+    assert store.run("acquire", "--no-keeper", "--ttl", f"{SLOW}s", "n").status == 0
     assert not store.is_free("n")
     wait_until(lambda: store.is_free("n"), timeout=2, what="ended")
 

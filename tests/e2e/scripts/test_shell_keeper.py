@@ -195,10 +195,10 @@ def test_forced_release_signals_the_shell(store):
 
 def test_forced_release_never_overlaps_with_the_shell(store):
     """A shell that traps the signal keeps the lock during its time to clean up."""
-    script = shells.start(store, "trap 'true' TERM; eval \"$(klock acquire --ttl 1500ms n)\" || exit; echo up;"
+    script = shells.start(store, f"trap 'true' TERM; eval \"$(klock acquire --ttl {1.5 * SLOW} n)\" || exit; echo up;"
                                  " while :; do read -t 0.05 line; done")
     wait_until(lambda: "up" in script.out, what="held")
-    assert store.run("force-release", "--yes", "-w", "3s", "n").status == 75
+    assert store.run("force-release", "--yes", "-w", f"{3 * SLOW}s", "n").status == 75
     assert not store.is_free("n")
     script.send(signal.SIGKILL)
     wait_until(lambda: store.is_free("n"), what="released at the end of the shell")

@@ -29,9 +29,9 @@ def hold_by_run(klock, *options):
 
 @pytest.mark.parametrize("mode", ["", "-s", "--slots 2"])
 def test_keeper_leaves_the_longer_lease(on_redis, mode):
-    script = shells.hold(on_redis, f"--ttl 600ms {mode} n")
+    script = shells.hold(on_redis, f"--ttl {SLOW} {mode} n")
     renew(on_redis, script.token, "60s")
-    assert holds_for(lambda: left(on_redis) > 50, 1.2 * SLOW)
+    assert holds_for(lambda: left(on_redis) > 50, 2 * SLOW)
     assert shells.finish(script) == 0
     wait_until(lambda: on_redis.is_free("n"), what="released none the less")
 
@@ -46,10 +46,10 @@ def test_end_that_is_sooner_is_heard_by_those_who_wait(store, mode):
 
 
 def test_keeper_extends_when_the_longer_lease_nears_its_end(on_redis):
-    script = shells.hold(on_redis, "--ttl 900ms n")
-    renew(on_redis, script.token, "1500ms")
+    script = shells.hold(on_redis, f"--ttl {SLOW} n")
+    renew(on_redis, script.token, f"{1.5 * SLOW}s")
     assert holds_for(lambda: script.status is None and not on_redis.is_free("n"), 3 * SLOW)
-    assert left(on_redis) <= 0.9
+    assert left(on_redis) <= SLOW
     assert shells.finish(script) == 0
 
 
@@ -60,7 +60,7 @@ def test_run_leaves_the_longer_lease(on_redis):
 
 
 def test_shell_is_told_before_the_longer_lease_ends_and_not_sooner_than_it_must(on_redis, redis):
-    script = shells.start(on_redis, "trap 'exit 3' TERM; eval \"$(klock acquire --ttl 900ms n)\" || exit;"
+    script = shells.start(on_redis, f"trap 'exit 3' TERM; eval \"$(klock acquire --ttl {SLOW} n)\" || exit;"
                                     " echo up $KLOCK_TOKEN; while :; do read -t 0.05 line; done")
     wait_until(lambda: "up" in script.out, what="held")
     begun = time.monotonic()

@@ -142,7 +142,7 @@ def test_explicit_kill_after_bounds_a_forwarded_term_for_the_whole_group(store):
 
 
 def test_leftovers_of_a_forwarded_term_die_before_the_release(store):  # R63
-    holder = store.hold("n", "--ttl", "1500ms", command=STUBBORN_CHILD + "trap 'exit 3' TERM; wait")
+    holder = store.hold("n", "--ttl", f"{1.5 * SLOW}", command=STUBBORN_CHILD + "trap 'exit 3' TERM; wait")
     command = holder.command
     holder.send(signal.SIGTERM)
     wait_until(lambda: not alive(command), what="the command ended")

@@ -15,6 +15,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_newest_poll = Milliseconds(500);
+constexpr Duration k_usual_answer_time = Milliseconds(500);
 constexpr std::string_view k_replaced_by = "replaced by ";
 
 // A request is stored as its number, a space and its description. The number has a fixed width, so that texts
@@ -192,10 +193,13 @@ bool NewestWins::is_earlier(const std::string& text) const {
 // 3. The request names that very hold, and does not reach a later one.
 Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
   if (!claim_.who.replaceable || ours_.empty()) return {};
-  const Instant now = BootClock::now();
-  // The margin is for clocks of different speeds, and for the rounding of a hold's age.
-  const Duration waited = (now - std::min(now, queued_at_)) * 98 / 100 - Milliseconds(5);
+  const Instant asked_at = BootClock::now();
   KLOCK_TRY(state, context_.store->inspect(claim_.lock, deadline, interrupt));
+  // If we were frozen or cut off before the request arrived, the ages in the answer are those of a later
+  // time.
+  const Instant seen_at = std::max(asked_at, BootClock::now() - k_usual_answer_time);
+  // The margin is for clocks of different speeds, and for the rounding of a hold's age.
+  const Duration waited = (seen_at - std::min(seen_at, queued_at_)) * 98 / 100 - Milliseconds(5);
   // A holder without a fence has not claimed its grant. That holder, or one that has come while we waited,
   // leaves by its own check if it is older. If it stays, it is newer, even if the store has lost the record
   // of that.

@@ -294,6 +294,21 @@ def test_a_waiter_that_reads_its_answer_late_does_not_stop_its_successor(on_redi
         check_that_the_successor_stays(on_redis, client, holder, older)
 
 
+def test_a_waiter_whose_look_at_the_holder_is_delayed_does_not_stop_its_successor(on_redis, redis, client):
+    holder = on_redis.hold("n")
+    with PausingProxy(redis, b"PTTL", passing=1) as proxy:
+        start(on_redis, "--url", proxy.url, "--store-timeout", "1m", "--replace")
+        wait_until(proxy.holds.is_set, what="it looks for a holder to replace")
+        holder.send(signal.SIGTERM)
+        newer = on_redis.hold("n", "--replace", command=UNTIL_GO)
+        client.delete("{klock:n}:newest")
+        assert holds_for(lambda: newer.status is None, 0.3)
+        proxy.go_on.set()
+        wait_until(lambda: client.exists("{klock:n}:newest"), what="the older has recorded itself")
+        assert holds_for(lambda: newer.status is None, 1.5)
+        finish(on_redis, newer)
+
+
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):
     client.zadd("{klock:n}:newest", {"nonsense": 0})
     done = on_redis.run("run", "--latest", "n", "echo", "ran")

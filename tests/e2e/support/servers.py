@@ -253,17 +253,20 @@ class CountingProxy(Proxy):
 
 
 class PausingProxy(Proxy):
-    """Holds back each request that contains `words` until `go_on` is set. By default that is a script for Redis."""
+    """Holds back each request that contains `words` until `go_on` is set. By default that is a script for Redis.
+    The first `passing` such requests are not held."""
 
-    def __init__(self, server, words=b"EVAL"):
-        self._words = words
+    def __init__(self, server, words=b"EVAL", passing=0):
+        self._words, self._passing = words, passing
         self.holds, self.go_on = threading.Event(), threading.Event()
         super().__init__(server)
 
     def _pump(self, source, target):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                if self._words in data:
+                if self._words in data and self._passing > 0:
+                    self._passing -= 1
+                elif self._words in data:
                     self.holds.set()
                     self.go_on.wait()
                 target.sendall(data)

@@ -197,3 +197,10 @@ def test_local_counts_of_many_at_once(on_local):
     loops = [on_local.start_program("sh", "-c", loop) for _ in range(4)]
     assert [one.wait(60) for one in loops] == [0] * 4
     wait_until(lambda: groups_of(on_local)["n"]["released"] == 20, timeout=1 * SLOW, what="every run is counted")
+
+
+def test_an_event_counts_although_its_slot_is_locked_for_a_moment(on_local, local_directory):
+    assert on_local.run("run", "n", "true").status == 0
+    busy = ["strace", "-P", f"{local_directory}/statistics", "-e", "trace=fcntl", "-e", "inject=fcntl:error=EAGAIN:when=1..12"]
+    done = on_local.start_program(*busy, on_local.path, "run", "n", "true", env={"ASAN_OPTIONS": "detect_leaks=0"})
+    assert (done.wait(), done.err.count("INJECTED"), groups_of(on_local)["n"]["attempts"]) == (0, 12, 2)

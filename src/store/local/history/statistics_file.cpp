@@ -30,7 +30,9 @@ constexpr std::size_t k_first_kinds = 13;  // event kinds in Slot::counts; SlotE
 constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
-constexpr int k_tries = 5;
+constexpr int k_searches = 5;
+// On a busy host, the process that has a slot's lock may wait tens of milliseconds for a processor.
+constexpr int k_tries = 20;
 constexpr int k_tries_for_result = 120;
 // The pauses grow, or hundreds of readers that end together would take the processor from the one that
 // writes.
@@ -227,7 +229,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
   const Fd& file = opened.file;
   const NoFileLimitSignal quiet;
   // A slot that was free when it was found may be another group's once it is locked; we then search again.
-  for (int round = 0; round < k_tries; ++round) {
+  for (int round = 0; round < k_searches; ++round) {
     const auto [number, comes_again, replaces] = find_slot(file, group, event);
     if (!lock_slot(file, number, event.result == RunResult::none ? k_tries : k_tries_for_result))
       return failure(ErrorKind::system, file_.path() + " is locked by another process");

@@ -12,7 +12,7 @@
 namespace klock {
 
 // Each group has a slot of 8 KiB in the file, which is found by the digest of the group's name and written
-// under a kernel lock on that slot. An event is not counted if that lock stays busy for a few milliseconds,
+// under a kernel lock on that slot. An event is not counted if that lock stays busy for about 120 ms,
 // or for about a second if the event has a run's result. When all slots are taken, a group that has not been
 // used for 30 days gives way to a new group; see also k_most_groups. Thread-safe.
 //

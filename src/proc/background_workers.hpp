@@ -14,7 +14,7 @@
 namespace klock {
 
 // A job may also start a service. Unlike a service, a worker stays in the job's session, does not ignore
-// SIGHUP, and still writes to the job's standard output or error.
+// SIGHUP, and still writes to the job's standard output or error, or to a pipe that nobody reads any more.
 class BackgroundWorkers {
  public:
   // `starter` is the job's shell, or a process from which the job has inherited its session and streams.

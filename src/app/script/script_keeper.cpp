@@ -129,7 +129,7 @@ class Script final : public KeptWork {
       return Warning{"a clean-up or a trap has released the lock, but the script goes on",
                      "did the release run in a subshell, or lack an exit? The hold ends with the script even "
                      "without a release"};
-    steps_.await_end_of_trap();
+    steps_.await_end_of_trap(was_released_ && !stop);
     return warn_of_surviving_steps(steps_.survivors(stop.has_value()));
   }
   std::vector<pid_t> listeners() const override {

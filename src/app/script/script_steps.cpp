@@ -101,7 +101,8 @@ bool ScriptSteps::was_shell_killed() const {
 }
 
 pid_t ScriptSteps::listener_to_keep(bool can_lose_hold) const {
-  const bool may_name_step = listener_.has_redirected_step && (!is_shell_gone_ || status_.value_or(0) != 0);
+  const bool may_name_step = listener_.has_redirected_step && (!is_shell_gone_ || status_.value_or(0) != 0 ||
+                                                               survivors_.may_have_trapped(last_shell_));
   return immune_.empty() && (can_lose_hold || may_name_step) ? listener_.pid : 0;
 }
 
@@ -121,7 +122,7 @@ bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   // which the script goes on tells them apart, so the lock stays until then.
   if (last_shell_.catches(SIGTERM) && !std::ranges::all_of(read_steps_, has_ended)) {
     if (answer) answer();
-    await_end_of_trap();
+    await_end_of_shell_or(steps_and_orphans(), k_longest_trap);
     if (shell_.has_ended() && shell_.wait_status() != 0)
       interrupted_.insert(interrupted_.end(), read_steps_.begin(), read_steps_.end());
   } else if (answer && interrupted_.empty() && young_orphans().empty()) {
@@ -177,7 +178,7 @@ void ScriptSteps::await_end_beside_young_steps(const std::function<void()>& answ
   young_at_release_ = young_steps();
   if (!seems_interrupted(young_at_release_, *shell)) return;
   answer();
-  await_end_of_shell_or(young_at_release_);
+  await_end_of_shell_or(young_at_release_, k_longest_trap);
   if (shell_.has_ended() && fatal_signal(shell_.wait_status().value_or(0)) != 0)
     interrupted_ = young_at_release_;
 }
@@ -427,25 +428,31 @@ void ScriptSteps::await_tails() {
   static_cast<void>(survivors_.lasting_tails(last_shell_));
 }
 
-void ScriptSteps::await_end_of_trap() const {
-  if (shell_.has_ended()) return;
+std::vector<ProcessFacts> ScriptSteps::steps_and_orphans() const {
+  if (shell_.has_ended()) return {};
   std::vector<ProcessFacts> steps = children();
   std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
   steps = outside_inner_runs(std::move(steps));
   std::erase_if(steps,
                 [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
-  await_end_of_shell_or(steps);
+  return steps;
 }
 
-void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const {
+void ScriptSteps::await_end_of_trap(bool was_released) const {
+  const std::vector<ProcessFacts> steps = steps_and_orphans();
+  const bool is_in_trap = was_released && !steps.empty() && ScriptText(last_shell_).releases_only_in_traps();
+  await_end_of_shell_or(steps, is_in_trap ? k_longest_release : k_longest_trap);
+}
+
+void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps, Duration time) const {
   const Instant begun = BootClock::now();
   std::vector<ProcessFacts> releases = children();
   std::erase_if(releases, std::not_fn(is_release));
-  Instant limit = begun + k_longest_trap;
+  Instant limit = begun + time;
   while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit) {
     // In an outage, the trap's `klock release` takes seconds.
     if (!std::ranges::all_of(releases, has_ended))
-      limit = std::min(BootClock::now() + k_longest_trap, begun + k_longest_release);
+      limit = std::min(BootClock::now() + time, begun + k_longest_release);
     sleep_until(BootClock::now() + std::chrono::milliseconds(10), Interrupt{shell_.fd()});
   }
 }

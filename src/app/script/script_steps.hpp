@@ -40,7 +40,8 @@ class ScriptSteps {
 
   // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
   // be stopped first. to_stop() then returns only those. If only the script's end can tell that, calls
-  // `answer` and then await_end_of_trap(). `answer` is empty if the caller cannot let `klock release` return.
+  // `answer` and waits a second for that end. `answer` is empty if the caller cannot let `klock release`
+  // return.
   bool prepare_release(const std::function<void()>& answer);
   bool is_releasing() const { return is_releasing_; }
 
@@ -50,8 +51,9 @@ class ScriptSteps {
   // Before a release by the living shell, waits up to two seconds for the tail of its last pipeline.
   void await_tails();
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
-  // that the release came from a trap for a fatal signal.
-  void await_end_of_trap() const;
+  // that the release came from a trap for a fatal signal. Waits up to ten seconds if the lock `was_released`
+  // already, and the script releases only in traps.
+  void await_end_of_trap(bool was_released) const;
   // See SurvivorSearch::find(). While the shell lives, finds only the orphans that await_tails() has taken
   // for workers.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
@@ -69,7 +71,8 @@ class ScriptSteps {
 
   std::vector<ProcessFacts> children() const;
   std::vector<ProcessFacts> young_steps() const;
-  void await_end_of_shell_or(const std::vector<ProcessFacts>& steps) const;
+  void await_end_of_shell_or(const std::vector<ProcessFacts>& steps, Duration time) const;
+  std::vector<ProcessFacts> steps_and_orphans() const;
   bool seems_interrupted(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   void await_end_beside_young_steps(const std::function<void()>& answer);
   bool is_earlier(const ProcessFacts& child) const;

@@ -223,6 +223,12 @@ bool ScriptText::releases_only_to_end() const {
   return call == text.npos;
 }
 
+bool ScriptText::releases_only_in_traps() const {
+  for (std::size_t call = text_.find(k_release); call != text_.npos; call = text_.find(k_release, call + 1))
+    if (end_of_trap(text_, call) == text_.npos && handler_around(text_, call).empty()) return false;
+  return count_of(k_release, text_) > 0 && count_of("RETURN", text_) == 0;
+}
+
 bool ScriptText::is_idle_subshell() const {
   if (!shell_.only_forked) return false;
   const std::size_t call = text_.find("klock acquire ");

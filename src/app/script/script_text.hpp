@@ -32,6 +32,8 @@ class ScriptText {
   // Guesses whether each release ends a trap or the script, or comes just before `exit`, so that the script
   // means to hold the lock until its end.
   bool releases_only_to_end() const;
+  // Guesses whether each release is in a trap, or in a function that only traps call.
+  bool releases_only_in_traps() const;
   // Guesses whether the shell is a subshell that does no work after it has acquired, as in `take_lock | tee
   // log` or `list | while read name; do ACQUIRE; done`.
   bool is_idle_subshell() const;

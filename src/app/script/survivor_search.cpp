@@ -40,7 +40,7 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
   input_ = pipe_at(facts->path("fd/0"));
   const std::string text = ScriptSource(*facts).read();
   background_.emplace(*facts, text);
-  text_traps_term_ = traps_term(text);
+  trapped_signals_ = trapped_signals(text);
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
     return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
@@ -126,6 +126,13 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
   return found;
 }
 
+// With a trap for EXIT, bash catches all signals, and most shells always catch INT. Then only the script's
+// text shows a trap.
+bool SurvivorSearch::may_have_trapped(const ProcessFacts& shell) const {
+  return has_trap_for_term(shell) ||
+         std::ranges::any_of(trapped_signals_, [&](int one) { return shell.catches(one); });
+}
+
 // The lock is free already, so a step that no check has seen at work gets no time to end.
 std::vector<ProcessFacts> SurvivorSearch::interrupted_steps(const ScriptEnd& end) const {
   if (!is_interruption(end.status) && (end.status == 0 || !has_trap_for_term(end.shell))) return {};
@@ -147,10 +154,7 @@ std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
 std::vector<ProcessFacts> SurvivorSearch::lasting(const ScriptEnd& end) const {
   const bool has_succeeded = end.has_succeeded();
   if (auto tails = lasting_tails(end.shell); !tails.empty()) return tails;
-  // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
-  const bool may_have_trapped =
-      has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));
-  if (has_succeeded && (end.is_interactive || !may_have_trapped)) {
+  if (has_succeeded && (end.is_interactive || !may_have_trapped(end.shell))) {
     std::vector<ProcessFacts> left = those_that_live_on(outside_inner_runs(doubtful_));
     return left.empty() ? lasting_background_workers() : left;
   }

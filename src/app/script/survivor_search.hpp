@@ -30,7 +30,8 @@ class SurvivorSearch {
     bool has_succeeded() const { return !was_stopped && status == 0; }
   };
 
-  // Create it when the hold begins. Tags the shell. `earlier` are the shell's children from before the hold.
+  // Create it in the keeper, before `klock acquire` ends. Tags the shell. `earlier` are the shell's children
+  // from before the hold.
   SurvivorSearch(pid_t shell, std::string hold_id, std::vector<ProcessFacts> earlier);
 
   // The steps in the foreground that have left the session, but kept the shell's output.
@@ -46,9 +47,11 @@ class SurvivorSearch {
   std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
   std::vector<ProcessFacts> lasting_background_workers() const;  // see BackgroundWorkers::lasting()
   bool has_tails_or_workers() const { return !tails_.empty() || !workers_.empty(); }
+  // Whether even the shell's success may follow a trap that has ended the script or its `wait`.
+  bool may_have_trapped(const ProcessFacts& shell) const;
 
   // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has
-  // ended normally and without a trap for TERM.
+  // ended normally and without such a trap.
   std::vector<ProcessFacts> find(const ScriptEnd& end) const;
   void untag_shell() const { likely_orphans_.untag_shell(); }
 
@@ -72,7 +75,7 @@ class SurvivorSearch {
   std::optional<BackgroundWorkers> background_;  // if /proc shows the shell
   ino_t input_ = 0;                              // the shell's standard input at the start, if that is a pipe
   LikelyOrphans likely_orphans_;
-  bool text_traps_term_ = false;
+  std::vector<int> trapped_signals_;  // by the script's text
 };
 
 }  // namespace klock

@@ -437,3 +437,22 @@ def test_a_young_step_does_not_hide_an_older_worker(on_local):
     for pid in survivors:
         os.kill(int(pid), signal.SIGKILL)
     assert survivors and all(f"{pid} (" in job.err for pid in survivors)
+
+
+POLLED = "tail -f /dev/null >log 2>&1 & echo $! >&3; while :; do sleep 0.1; done"
+
+
+@pytest.mark.parametrize("name, trap", [("INT", "exit 0"), ("HUP", "exit 0"), ("USR1", "exit 0"), ("TERM", "exit 0"),
+                                        ("TERM", "klock release n; sleep 1.5; exit 1")])
+def test_the_worker_of_a_script_that_ends_in_a_trap_is_named_through_a_pipe(on_local, name, trap):
+    job = shells.start(on_local, f"exec 3>&1 2> >(exec cat >&2); {ACQUIRE} trap '{trap}' {name}; {POLLED}", preexec_fn=shells.in_the_foreground)
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    shells.await_keeper_check(on_local)
+    job.send(signal.Signals["SIG" + name])
+    end_named(job, worker)
+
+
+@pytest.mark.parametrize("form", FORMS[:2], ids=["run", "acquire"])
+def test_a_worker_whose_errors_nobody_reads_any_more_is_named(on_local, form):
+    program = "import subprocess as s; print(s.Popen(['perl', '-e', 'sleep'], stdout=s.PIPE, stderr=s.PIPE).pid)"
+    end_named(*start_job(on_local, form, f'{sys.executable} -c "{program}"; :'))

@@ -131,7 +131,7 @@ CallerStderr::CallerStderr() {
   const int flags = fcntl(STDERR_FILENO, F_GETFL);
   if (fstat(STDERR_FILENO, &info) != 0 || (flags & O_ACCMODE) == O_RDONLY) return;
   if (S_ISREG(info.st_mode)) fcntl(STDERR_FILENO, F_SETFL, flags | O_APPEND);
-  if (S_ISSOCK(info.st_mode) || !is_our_proc() ||
+  if (S_ISSOCK(info.st_mode) || access(k_own_stderr, F_OK) != 0 ||
       (access(k_own_stderr, W_OK) != 0 && (S_ISREG(info.st_mode) || errno == EACCES)))
     inherited_ = std::make_shared<const Fd>(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   // A regular file goes by its name, so that we do not keep its file system busy. A terminal must not,

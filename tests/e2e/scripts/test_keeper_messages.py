@@ -10,7 +10,7 @@ import tempfile
 import pytest
 from support import shells
 from support.flock import script_up
-from support.mounts import after_mounts
+from support.mounts import after_mounts, need_mount_namespace
 from support.proc import SLOW, guard_of, holds_for, wait_until
 
 
@@ -221,3 +221,12 @@ def test_the_last_message_arrives_although_its_thread_is_slow(on_local):
     wait_until(lambda: not shells.keepers(on_local), 10, "the keeper has ended")
     os.kill(worker, signal.SIGKILL)
     assert script.wait() == 1 and "goes on without the lock" in script.err
+
+
+def test_a_loss_is_told_through_a_pipe_with_the_proc_of_another_pid_namespace(on_redis, client):
+    need_mount_namespace()
+    job = f"klock flock --ttl {3 * SLOW} f setsid -f sleep 1000; echo up; read -r x"
+    script = script_up(on_redis, f"unshare --pid --fork sh -c '{job}' 2>&1 | cat")
+    client.flushall()
+    wait_until(lambda: "the lease was lost" in script.out, what="the message")
+    assert shells.finish(script) == 0

@@ -44,6 +44,26 @@ bool is_no_work(const std::string& command) {
          command.find('>') >= command.size() - 1;
 }
 
+// Whether the command prints the result of work, as `echo "$(cat state)"` does, and not just a message.
+bool prints_a_result(const std::string& command) {
+  return command.find("$(<") != command.npos || command.find("$(cat ") != command.npos ||
+         (command.starts_with("echo \"$(") && !command.starts_with("echo \"$(date"));
+}
+
+// Whether the text ends with `if ! klock acquire NAME; then ...; fi`, where `call` is within that condition.
+bool ends_with_test_for_failure(const std::string& text, std::size_t call) {
+  const std::string rest = text.substr(text.find_last_of(";\n", call) + 1);
+  const std::string condition = rest.substr(0, rest.find_first_of(";\n"));
+  return condition.find("if ! ") != rest.npos && is_one_command(condition) && rest.ends_with("fi") &&
+         count_of("if ", rest) == 1 && count_of("else", rest) == 0;
+}
+
+// Whether the command at `call` writes its output to a file for later use.
+bool saves_output(const std::string& text, std::size_t call) {
+  const std::string command = text.substr(call, text.find_first_of(";&|\n)", call) - call);
+  return command.find(" >") < command.size() - 2 && command.find("/dev/") == command.npos;
+}
+
 // Returns the position of the `}`, `)` or `done` that closes the block around the call of klock at `at`.
 // Returns npos if the block does any work after that call.
 std::size_t end_of_idle_block(const std::string& text, std::size_t at) {
@@ -55,7 +75,7 @@ std::size_t end_of_idle_block(const std::string& text, std::size_t at) {
     const std::string word = command.substr(0, command.find(' '));
     depth += int{word == "{"} - int{word == "}"};
     if (depth == 0 || text[at] == ')' || word == "done") return at;
-    if (!is_no_work(command)) break;
+    if (!is_no_work(command) || (word != "eval" && prints_a_result(command))) break;
     at += command.size();
     // A parenthesis that the command itself has opened, as in a message, closes no block.
     if (command.find('(') != command.npos) at = text.find_first_of(";&|\n", at);
@@ -171,8 +191,9 @@ bool ScriptText::ends_with_acquire() const {
   text.erase(text.find_last_not_of(" ;\n") + 1);
   const std::size_t call = text.find(" acquire ");
   const std::size_t on_failure = text.find("||", call);
-  return call != text.npos && is_one_command(text.substr(call, on_failure - call)) &&
-         only_handles_failure(text, on_failure);
+  if (call == text.npos) return false;
+  return ends_with_test_for_failure(text, call) ||
+         (is_one_command(text.substr(call, on_failure - call)) && only_handles_failure(text, on_failure));
 }
 
 bool ScriptText::only_retries_acquire() const {
@@ -240,8 +261,10 @@ bool ScriptText::is_idle_subshell() const {
     return loop != text_.npos && loop > 1 && text_.compare(loop - 2, 2, "| ") == 0 &&
            text_.find("done", loop) == end && text_.find("for ", loop) > call;
   }
-  // Bare parentheses may be meant to try the lock. A script that exits without the lock relies on it.
-  return text_.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text_, call);
+  // Bare parentheses may be meant to try the lock. A script that exits without the lock, or saves the token,
+  // relies on the lock.
+  return text_.compare(end, 9, ") || exit") == 0 || saves_output(text_, call) ||
+         is_body_in_parentheses(text_, call);
 }
 
 }  // namespace klock

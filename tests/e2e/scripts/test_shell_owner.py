@@ -220,3 +220,15 @@ def test_a_relative_path_as_the_name_gets_a_warning_on_a_terminal(on_local):
     line = "klock acquire --for 1s -s ./job.sh >/dev/null"
     done = shells.run(on_local, f"{line}; script -qec '{line}' /dev/null")
     assert "another path to the file is another lock" in done.out and done.err == ""
+
+
+@pytest.mark.parametrize("text, warns", [
+    ("(umask 077; klock acquire n >text) && date", True), ("(umask 077; klock acquire n >text || exit 1)", True),
+    ("(klock acquire n >text; date)", False), ("(cd .; klock acquire -n n >/dev/null; exit) && echo free", False),
+    ("sh -c 'if ! klock acquire -n n >/dev/null; then echo busy; exit 1; fi'", True),
+    ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; else date; fi'", False),
+    ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; fi; if true; then date; fi'", False),
+    ('get() { l=$(klock acquire n) && eval "$l" || exit; echo "$(cat /dev/null)"; }; x=$(get)', False)])
+def test_a_helper_or_subshell_is_warned_only_if_it_does_no_work(on_local, text, warns):
+    done = shells.run(on_local, text + "; :")
+    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)

@@ -4,10 +4,12 @@
 #include "config/values/option.hpp"
 #include "output/message.hpp"
 #include "util/environment.hpp"
+#include "util/files/base_name.hpp"
 #include "util/text/join.hpp"
 #include "util/text/split.hpp"
 
 #include <fnmatch.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -89,6 +91,16 @@ bool has_lost_item(const RunRequest& request) {
   return words.size() > first && words[first].ends_with('=') && text.find("KLOCK_") == text.npos;
 }
 
+// systemd and a container's list of words pass `&&` on as an argument. In a shell it was quoted on purpose.
+bool has_unread_operator(const std::vector<std::string>& command) {
+  const auto has = [&](std::string_view words) {
+    return std::ranges::any_of(command,
+                               [&](const std::string& word) { return has_item(words, base_name(word)); });
+  };
+  return has("&&, ||") && !has("ssh, watch") &&
+         (getpid() == 1 || variable_text("SYSTEMD_EXEC_PID") == std::to_string(getpid()));
+}
+
 }  // namespace
 
 void warn_of_slips_in_commands(const RunRequest& request, const Context& context) {
@@ -100,6 +112,9 @@ void warn_of_slips_in_commands(const RunRequest& request, const Context& context
          "has the calling shell expanded it? Give -c a text in single quotes");
   if (!request.items.empty() && has_literal_item(request.command))
     warn("the command gets '$KLOCK_ITEM' as it stands, and not the item",
+         "give the command to a shell, with -c");
+  if (has_unread_operator(request.command))
+    warn("no shell reads the command, so its && or || is only an argument",
          "give the command to a shell, with -c");
   if (request.shell_command == "")
     warn(request.once ? "the command of -c is empty, but --once will mark it as done"

@@ -320,6 +320,7 @@ void warn_of_slips_in_path(const std::string& path, const Context& context, cons
     context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
                            "it is taken as it stands"));
   if (context.store->capabilities().host_only) return;
+  warn_of_missing_part(std::string(base_name(path)), path, context);
   // Kubernetes keeps the files of a ConfigMap or a Secret in a directory that is named after its creation.
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},

@@ -169,3 +169,14 @@ def test_the_status_of_a_name_with_a_slip(on_local, name, warning):
 def test_a_count_after_the_letter_of_shared(on_local, words, warns):
     done = on_local.run("run", *words.split(), "true")
     assert (done.status, "-s as --shared" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+def test_a_lock_file_that_lacks_a_part(on_redis, on_local):
+    assert "lack a part" in on_redis.run("flock", "backup-.lock", "true").err
+    assert (on_redis.run("flock", "backup-eu.lock", "true").err, on_local.run("flock", "backup-.lock", "true").err) == ("", "")
+
+
+@pytest.mark.parametrize("pid, words, warns", [("$$", "'&&' date", True), ("1", "'&&' date", False), ("$$", "ssh host a '&&' b", False)])
+def test_an_operator_in_the_command_of_a_service(on_local, pid, words, warns):
+    done = shells.run(on_local, f"SYSTEMD_EXEC_PID={pid} exec klock run n true {words}")
+    assert (done.status, "no shell reads the command" in done.err, bool(done.err)) == (0, warns, warns)

@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <csignal>
 
 namespace klock {
 namespace {
@@ -106,14 +105,18 @@ bool starts_workers_with_logs(const std::string& text) {
   return false;
 }
 
-std::vector<int> trapped_signals(const std::string& text) {
-  constexpr std::pair<const char*, int> k_words[] = {{"TERM", SIGTERM}, {" INT", SIGINT},  {"SIGINT", SIGINT},
-                                                     {"HUP", SIGHUP},   {"USR1", SIGUSR1}, {"USR2", SIGUSR2}};
-  std::vector<int> signals;
-  for (const std::string& trap : traps_in(text))
-    for (const auto& [word, signal] : k_words)
-      if (trap.find(word) != trap.npos) signals.push_back(signal);
-  return signals;
+bool traps_term(const std::string& text) {
+  return std::ranges::any_of(traps_in(text),
+                             [](const std::string& trap) { return trap.find("TERM") != trap.npos; });
+}
+
+bool traps_signal_with_success(const std::string& text) {
+  return std::ranges::any_of(traps_in(text), [](const std::string& trap) {
+    const auto follows = [&](const char* signal) {
+      return trap.find(signal, trap.find("exit 0")) != trap.npos;
+    };
+    return follows("TERM") || follows("INT") || follows("HUP");
+  });
 }
 
 }  // namespace klock

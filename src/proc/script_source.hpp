@@ -37,7 +37,9 @@ std::vector<std::string> traps_in(const std::string& text);
 // its own output and passes that on to a background job, or it waits for the jobs of a loop in a pipeline.
 bool starts_workers_with_logs(const std::string& text);
 
-// Guesses for which of TERM, INT, HUP, USR1 and USR2 the script `text` sets a trap.
-std::vector<int> trapped_signals(const std::string& text);
+// Guesses whether the script `text` sets a trap for SIGTERM.
+bool traps_term(const std::string& text);
+// Guesses whether the script `text` has `exit 0` in a trap for SIGTERM, SIGINT or SIGHUP.
+bool traps_signal_with_success(const std::string& text);
 
 }  // namespace klock

@@ -412,8 +412,7 @@ void Guard::look_for_handler() {
 // its end, and only if nothing has to be stopped.
 bool Guard::may_have_ended_in_trap() const {
   if (had_handler_ || was_signalled_) return true;
-  return status_ == 0 && cause_ == StopCause::none &&
-         std::ranges::count(trapped_signals(script_.read()), SIGTERM) > 0;
+  return status_ == 0 && cause_ == StopCause::none && traps_term(script_.read());
 }
 
 void Guard::collect() {

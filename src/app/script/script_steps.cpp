@@ -102,7 +102,7 @@ bool ScriptSteps::was_shell_killed() const {
 
 pid_t ScriptSteps::listener_to_keep(bool can_lose_hold) const {
   const bool may_name_step = listener_.has_redirected_step && (!is_shell_gone_ || status_.value_or(0) != 0 ||
-                                                               survivors_.may_have_trapped(last_shell_));
+                                                               survivors_.is_success_doubtful(last_shell_));
   return immune_.empty() && (can_lose_hold || may_name_step) ? listener_.pid : 0;
 }
 
@@ -574,7 +574,7 @@ void ScriptSteps::record() {
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   note_read_steps(std::move(read), now);
-  survivors_.record(std::move(attached), awaited);
+  survivors_.record(last_shell_, std::move(attached), awaited);
   listener_ = listener;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);

@@ -40,7 +40,8 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
   input_ = pipe_at(facts->path("fd/0"));
   const std::string text = ScriptSource(*facts).read();
   background_.emplace(*facts, text);
-  trapped_signals_ = trapped_signals(text);
+  text_traps_term_ = traps_term(text);
+  text_traps_with_success_ = traps_signal_with_success(text);
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
     return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
@@ -56,7 +57,10 @@ std::vector<ProcessFacts> SurvivorSearch::attached_among(std::vector<ProcessFact
   return steps;
 }
 
-void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited) {
+void SurvivorSearch::record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
+                            const std::vector<ProcessFacts>& awaited) {
+  // A process that has ended has no words.
+  if (!is_program_ && has_trap_for_term(shell)) is_program_ = !is_shell(shell) && !shell.words().empty();
   attached_ = std::move(attached);
   likely_orphans_.follow_shell();
   if (background_) background_->follow_starter();
@@ -126,11 +130,8 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
   return found;
 }
 
-// With a trap for EXIT, bash catches all signals, and most shells always catch INT. Then only the script's
-// text shows a trap.
-bool SurvivorSearch::may_have_trapped(const ProcessFacts& shell) const {
-  return has_trap_for_term(shell) ||
-         std::ranges::any_of(trapped_signals_, [&](int one) { return shell.catches(one); });
+bool SurvivorSearch::is_success_doubtful(const ProcessFacts& shell) const {
+  return is_program_ ? has_trap_for_term(shell) : text_traps_with_success_;
 }
 
 // The lock is free already, so a step that no check has seen at work gets no time to end.
@@ -154,7 +155,11 @@ std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
 std::vector<ProcessFacts> SurvivorSearch::lasting(const ScriptEnd& end) const {
   const bool has_succeeded = end.has_succeeded();
   if (auto tails = lasting_tails(end.shell); !tails.empty()) return tails;
-  if (has_succeeded && (end.is_interactive || !may_have_trapped(end.shell))) {
+  // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
+  const bool may_have_trapped = has_trap_for_term(end.shell) ||
+                                (text_traps_term_ && end.shell.catches(SIGTERM)) ||
+                                is_success_doubtful(end.shell);
+  if (has_succeeded && (end.is_interactive || !may_have_trapped)) {
     std::vector<ProcessFacts> left = those_that_live_on(outside_inner_runs(doubtful_));
     return left.empty() ? lasting_background_workers() : left;
   }

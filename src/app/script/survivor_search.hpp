@@ -37,7 +37,8 @@ class SurvivorSearch {
   // The steps in the foreground that have left the session, but kept the shell's output.
   std::vector<ProcessFacts> attached_among(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   // Call it regularly while the shell lives, with those steps and the children that the shell is waiting for.
-  void record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited);
+  void record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
+              const std::vector<ProcessFacts>& awaited);
   // These steps count as unfinished even if the shell seems to have succeeded.
   void set_doubtful(std::vector<ProcessFacts> steps) { doubtful_ = std::move(steps); }
   // Call it when the shell seems to have succeeded, or releases and still has `children`. See
@@ -47,11 +48,11 @@ class SurvivorSearch {
   std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
   std::vector<ProcessFacts> lasting_background_workers() const;  // see BackgroundWorkers::lasting()
   bool has_tails_or_workers() const { return !tails_.empty() || !workers_.empty(); }
-  // Whether even the shell's success may follow a trap that has ended the script or its `wait`.
-  bool may_have_trapped(const ProcessFacts& shell) const;
+  // Whether a signal is likely to end the shell with the status 0.
+  bool is_success_doubtful(const ProcessFacts& shell) const;
 
   // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has
-  // ended normally and without such a trap.
+  // ended normally and without a trap for a signal.
   std::vector<ProcessFacts> find(const ScriptEnd& end) const;
   void untag_shell() const { likely_orphans_.untag_shell(); }
 
@@ -75,7 +76,9 @@ class SurvivorSearch {
   std::optional<BackgroundWorkers> background_;  // if /proc shows the shell
   ino_t input_ = 0;                              // the shell's standard input at the start, if that is a pipe
   LikelyOrphans likely_orphans_;
-  std::vector<int> trapped_signals_;  // by the script's text
+  bool text_traps_term_ = false;
+  bool text_traps_with_success_ = false;
+  bool is_program_ = false;  // a program that catches TERM has been seen in the shell's place
 };
 
 }  // namespace klock

@@ -8,7 +8,7 @@ import pytest
 from support import shells
 from support.flock import file_is_free, in_store, name_of, script_up
 from support.mounts import need_mount_namespace
-from support.proc import SLOW, alive, descendants, holds_for, wait_until
+from support.proc import SLOW, alive, descendants, holds_for, process, wait_until
 from test_survivors import ACQUIRE, DETACHED, STEP, assert_named, start
 
 FAIL = "until [ -e go ]; do sleep 0.02; done; exit 1"
@@ -442,11 +442,12 @@ def test_a_young_step_does_not_hide_an_older_worker(on_local):
 POLLED = "tail -f /dev/null >log 2>&1 & echo $! >&3; while :; do sleep 0.1; done"
 
 
-@pytest.mark.parametrize("name, trap", [("INT", "exit 0"), ("HUP", "exit 0"), ("USR1", "exit 0"), ("TERM", "exit 0"),
+@pytest.mark.parametrize("name, trap", [("INT", "exit 0"), ("HUP", "exit 0"), ("TERM", "exit 0"),
                                         ("TERM", "klock release n; sleep 1.5; exit 1")])
 def test_the_worker_of_a_script_that_ends_in_a_trap_is_named_through_a_pipe(on_local, name, trap):
     job = shells.start(on_local, f"exec 3>&1 2> >(exec cat >&2); {ACQUIRE} trap '{trap}' {name}; {POLLED}", preexec_fn=shells.in_the_foreground)
     worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    wait_until(lambda: process(worker).comm == "tail", what="the worker has its log")
     shells.await_keeper_check(on_local)
     job.send(signal.Signals["SIG" + name])
     end_named(job, worker)
@@ -456,3 +457,23 @@ def test_the_worker_of_a_script_that_ends_in_a_trap_is_named_through_a_pipe(on_l
 def test_a_worker_whose_errors_nobody_reads_any_more_is_named(on_local, form):
     program = "import subprocess as s; print(s.Popen(['perl', '-e', 'sleep'], stdout=s.PIPE, stderr=s.PIPE).pid)"
     end_named(*start_job(on_local, form, f'{sys.executable} -c "{program}"; :'))
+
+
+def test_the_worker_of_a_program_that_succeeds_after_term_is_named_through_a_pipe(on_local):
+    program = "$| = 1; $SIG{TERM} = sub { exit }; $worker = fork or exec q(exec tail -f /dev/null >log 2>&1); print $worker; sleep"
+    job = shells.start(on_local, f"exec 2> >(exec cat >&2); {ACQUIRE} exec perl -e '{program}'")
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    job.await_rest()
+    shells.await_keeper_check(on_local)
+    job.send(signal.SIGTERM)
+    end_named(job, worker)
+
+
+@pytest.mark.parametrize("trap", ["'exit 130' INT", "'echo reload' HUP", "'exit 0' EXIT"])
+def test_a_trap_that_cannot_explain_the_success_names_no_service(on_local, trap):
+    job = script_up(on_local, f"{ACQUIRE} trap {trap}\ntail -f /dev/null >log 2>&1 & echo up $!; read -r x; :")
+    shells.await_keeper_check(on_local)
+    assert shells.finish(job) == 0
+    wait_until(lambda: not shells.keepers(on_local), what="the keeper has ended")
+    os.kill(int(job.out.split()[1]), signal.SIGKILL)
+    assert job.err == ""

@@ -97,7 +97,7 @@ bool has_unread_operator(const std::vector<std::string>& command) {
     return std::ranges::any_of(command,
                                [&](const std::string& word) { return has_item(words, base_name(word)); });
   };
-  return has("&&, ||") && !has("ssh, watch") &&
+  return has("&&, ||") && !has("sh, bash, ssh, watch, awk") &&
          (getpid() == 1 || variable_text("SYSTEMD_EXEC_PID") == std::to_string(getpid()));
 }
 

@@ -12,6 +12,7 @@
 #include "output/message.hpp"
 #include "proc/procfs.hpp"
 #include "store/open.hpp"
+#include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
@@ -180,21 +181,12 @@ void warn_of_variable_in_name(const std::string& name, const Context& context) {
                            {}, "it is taken as it stands"));
 }
 
-// `App::Job` is an ordinary name, so `db::import` counts as a slip only beside jobs such as `db:eu:import`.
-void warn_of_empty_middle(const std::string& name, const Context& context) {
-  const std::size_t gap = name.find("::");
-  if (gap == name.npos) return;
-  for (const std::string& other : names_of_jobs(name.substr(0, gap + 1), context))
-    if (const std::size_t end = other.find(':', gap + 1);
-        other != name && end != other.npos && other.substr(end) == name.substr(gap + 1))
-      return context.say.tell(
-          about(name, "warning: this name lacks the middle part of '" + other + "', and so is another lock",
-                {}, "is a variable empty?"));
-}
-
-// An empty prefix is valid, but `--prefix "$UNSET"` gives the same words.
+// An empty prefix is valid, but `--prefix "$UNSET"` gives the same words. A nested line may take both locks
+// on purpose.
 void warn_of_empty_prefix(const LockRequest& request, const Context& context) {
-  if (context.settings.prefix.origin != Origin::flag || !context.settings.prefix.value.empty()) return;
+  if (context.settings.prefix.origin != Origin::flag || !context.settings.prefix.value.empty() ||
+      variable_text("KLOCK_NAME") == request.name)
+    return;
   RawValues flags = request.flags;
   flags.erase("prefix");
   const auto usual = load_settings(flags);
@@ -254,7 +246,6 @@ void warn_of_prefixed_name(const std::string& name, const Context& context) {
 void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context) {
   warn_of_prefixed_name(name, context);
   warn_of_lock_file(name, is_maintenance, context);
-  warn_of_empty_middle(name, context);
   // A line of cron always has the same spelling, and should not cause mail.
   if ((name.starts_with("./") || name.starts_with("../")) && isatty(STDERR_FILENO) != 0)
     context.say.tell(about(name, "warning: this is only a name, so another path to the file is another lock",
@@ -303,7 +294,6 @@ void warn_of_several_names(const AcquireRequest& request, const Context& context
 void warn_of_slips_in_free_name(const std::string& name, const Context& context) {
   warn_of_variable_in_name(name, context);
   warn_of_missing_part(name, name, context);
-  warn_of_empty_middle(name, context);
   if (const std::string item = held_name_in_list(name, context); !item.empty())
     warn_of_uncovered_lock(name, item, context);
 }
@@ -320,7 +310,6 @@ void warn_of_slips_in_path(const std::string& path, const Context& context, cons
     context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
                            "it is taken as it stands"));
   if (context.store->capabilities().host_only) return;
-  warn_of_missing_part(std::string(base_name(path)), path, context);
   // Kubernetes keeps the files of a ConfigMap or a Secret in a directory that is named after its creation.
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},

@@ -26,8 +26,7 @@ void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, c
 // For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
 // ms at most.
 void warn_of_several_names(const AcquireRequest& request, const Context& context);
-// For a name that `status` or `wait` has found free. Asks the store only about an unusual name, for 750 ms at
-// most.
+// For a name that `status` or `wait` has found free. Asks the store only about a list, for 500 ms at most.
 void warn_of_slips_in_free_name(const std::string& name, const Context& context);
 // For a name that `wait` has found free, and that may be meant as all items of a pool. Takes 750 ms at most.
 void warn_of_busy_items(const std::string& name, const Context& context);

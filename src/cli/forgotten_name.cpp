@@ -93,7 +93,7 @@ bool follows_a_switch(const ParsedWords& words) {
 bool is_count_of_slots(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   return !words.has_double_dash && !words.has_option_after_operand && !words.options.empty() &&
-         words.options.back().written() == "-s" && name.size() <= 2 && to_number<unsigned>(name);
+         words.options.back().written() == "-s" && name.size() == 1 && to_number<unsigned>(name);
 }
 
 // Whether the line is like `bash ./job.sh`: the name is a program, and the command is its script.

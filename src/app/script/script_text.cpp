@@ -46,8 +46,7 @@ bool is_no_work(const std::string& command) {
 
 // Whether the command prints the result of work, as `echo "$(cat state)"` does, and not just a message.
 bool prints_a_result(const std::string& command) {
-  return command.find("$(<") != command.npos || command.find("$(cat ") != command.npos ||
-         (command.starts_with("echo \"$(") && !command.starts_with("echo \"$(date"));
+  return command.find("$(<") != command.npos || command.find("$(cat ") != command.npos;
 }
 
 // Whether the text ends with `if ! klock acquire NAME; then ...; fi`, where `call` is within that condition.

@@ -139,13 +139,6 @@ def test_acquire_warns_of_a_name_that_lacks_a_part(on_local):
     assert "lack a part" in shells.run(on_local, 'eval "$(klock acquire "backup-$UNSET")"; :').err
 
 
-def test_a_name_with_an_empty_middle(store):
-    for name in "db::import", "db::import", "db::eu::import", "db:eu:export", "db::import", "db:eu:import":
-        assert store.run("run", name, "true").err == ""
-    for words in ("run", "db::import", "true"), ("run", "--also", "db::import", "n", "true"), ("status", "db::import"), ("wait", "db::import"):
-        assert "lacks the middle part of 'db:eu:import'" in store.run(*words).err
-
-
 @pytest.mark.parametrize("usual", ["klock:", "app:"])
 def test_an_empty_prefix_beside_the_usual_one(store, usual):
     def errors(*options):
@@ -154,6 +147,7 @@ def test_an_empty_prefix_beside_the_usual_one(store, usual):
         return done.err
 
     assert errors("--prefix", "") == ""
+    assert errors("n", store.path, "run", "--prefix", "") == ""
     store.hold("n", "--prefix", usual)
     assert f"not the lock '{usual}n'" in errors("--prefix", "") and errors("--key", "n") == ""
 
@@ -165,15 +159,10 @@ def test_the_status_of_a_name_with_a_slip(on_local, name, warning):
     assert (done.status, bool(done.err)) == (1, bool(warning)) and warning in done.err
 
 
-@pytest.mark.parametrize("words, warns", [("-s 1", True), ("-ns 12", True), ("--shared 1", False), ("1 -s", False), ("-s 4711", False), ("-s 1 --", False)])
+@pytest.mark.parametrize("words, warns", [("-s 1", True), ("-ns 8", True), ("--shared 1", False), ("1 -s", False), ("-s 42", False), ("-s 1 --", False)])
 def test_a_count_after_the_letter_of_shared(on_local, words, warns):
     done = on_local.run("run", *words.split(), "true")
     assert (done.status, "-s as --shared" in done.err, bool(done.err)) == (0, warns, warns)
-
-
-def test_a_lock_file_that_lacks_a_part(on_redis, on_local):
-    assert "lack a part" in on_redis.run("flock", "backup-.lock", "true").err
-    assert (on_redis.run("flock", "backup-eu.lock", "true").err, on_local.run("flock", "backup-.lock", "true").err) == ("", "")
 
 
 @pytest.mark.parametrize("pid, words, warns", [("$$", "'&&' date", True), ("1", "'&&' date", False), ("$$", "ssh host a '&&' b", False)])

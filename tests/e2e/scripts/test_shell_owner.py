@@ -228,6 +228,7 @@ def test_a_relative_path_as_the_name_gets_a_warning_on_a_terminal(on_local):
     ("sh -c 'if ! klock acquire -n n >/dev/null; then echo busy; exit 1; fi'", True),
     ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; else date; fi'", False),
     ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; fi; if true; then date; fi'", False),
+    ('take() { l=$(klock acquire n) && eval "$l" || exit; echo "$(uname): held"; }; take | cat', True),
     ('get() { l=$(klock acquire n) && eval "$l" || exit; echo "$(cat /dev/null)"; }; x=$(get)', False)])
 def test_a_helper_or_subshell_is_warned_only_if_it_does_no_work(on_local, text, warns):
     done = shells.run(on_local, text + "; :")

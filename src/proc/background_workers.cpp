@@ -4,10 +4,8 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "proc/script_source.hpp"
-#include "util/fd.hpp"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -32,14 +30,6 @@ bool have_common_file(const std::vector<struct statx>& some, const std::vector<s
            return one.stx_ino == other.stx_ino && one.stx_dev_major == other.stx_dev_major &&
                   one.stx_dev_minor == other.stx_dev_minor;
          }) != some.end();
-}
-
-// The program that has started such a process has captured its errors, and then given up on it.
-bool has_lost_its_reader(const ProcessFacts& process) {
-  if (pipe_at(process.path("fd/2")) == 0) return false;
-  const Fd errors(open(process.path("fd/2").c_str(), O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-  pollfd broken{errors.get(), 0, 0};
-  return poll(&broken, 1, 0) > 0;
 }
 
 }  // namespace

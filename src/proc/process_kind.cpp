@@ -50,6 +50,13 @@ bool is_left_in_session(const ProcessFacts& process) {
          !is_same_inode(process.path("fd/1"), "/dev/null");
 }
 
+// `link` is a pipe's descriptor in /proc, and `mode` is how its process has the pipe open.
+bool is_other_end_closed(const std::string& link, int mode) {
+  const Fd end(open(link.c_str(), mode | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  pollfd hung_up{end.get(), 0, 0};
+  return poll(&hung_up, 1, 0) > 0;
+}
+
 }  // namespace
 
 ShellCall call_of(const std::vector<std::string>& words) {
@@ -165,10 +172,11 @@ bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const 
 bool is_unfinished_tail(const ProcessFacts& process, const ProcessFacts& starter, ino_t own_input) {
   if (is_under_nohup(process, starter) || is_background_job(process, starter)) return false;
   const ino_t pipe = pipe_at(process.path("fd/0"));
-  if (pipe == 0 || pipe == own_input) return false;
-  const Fd input(open(process.path("fd/0").c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-  pollfd hung_up{input.get(), 0, 0};
-  return poll(&hung_up, 1, 0) > 0;
+  return pipe != 0 && pipe != own_input && is_other_end_closed(process.path("fd/0"), O_RDONLY);
+}
+
+bool has_lost_its_reader(const ProcessFacts& process) {
+  return pipe_at(process.path("fd/2")) != 0 && is_other_end_closed(process.path("fd/2"), O_WRONLY);
 }
 
 std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,

@@ -88,6 +88,10 @@ bool is_unfinished_tail(const ProcessFacts& process, const ProcessFacts& starter
 // A logger or mailer at the end of a pipeline should finish without a warning.
 inline constexpr Duration k_time_for_tail = std::chrono::seconds(2);
 
+// Whether the process writes its errors to a pipe that nobody reads any more. Its starter has then given up
+// on it.
+bool has_lost_its_reader(const ProcessFacts& process);
+
 // Waits up to `time` for the processes that `search` finds to end, and returns the rest without those that
 // are `is_exempt`. The test gets fresh facts each time, as a young process may have yet to execute nohup(1)
 // or setsid(1). When the last process has ended, the search is repeated, as that process may have a

@@ -445,6 +445,7 @@ void ScriptSteps::await_end_of_trap(bool was_released) const {
 }
 
 void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps, Duration time) const {
+  if (steps.empty()) return;
   const Instant begun = BootClock::now();
   std::vector<ProcessFacts> releases = children();
   std::erase_if(releases, std::not_fn(is_release));

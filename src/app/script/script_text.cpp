@@ -15,6 +15,8 @@
 namespace klock {
 namespace {
 
+constexpr char k_ends_of_command[] = ";&|\n)";
+
 bool is_one_command(std::string_view text) {
   return std::ranges::none_of(std::array{";", "&&", "& ", "\n"},
                               [&](const char* separator) { return text.find(separator) != text.npos; });
@@ -59,14 +61,13 @@ bool ends_with_test_for_failure(const std::string& text, std::size_t call) {
 
 // Whether the command at `call` writes its output to a file for later use.
 bool saves_output(const std::string& text, std::size_t call) {
-  const std::string command = text.substr(call, text.find_first_of(";&|\n)", call) - call);
+  const std::string command = text.substr(call, text.find_first_of(k_ends_of_command, call) - call);
   return command.find(" >") < command.size() - 2 && command.find("/dev/") == command.npos;
 }
 
 // Returns the position of the `}`, `)` or `done` that closes the block around the call of klock at `at`.
 // Returns npos if the block does any work after that call.
 std::size_t end_of_idle_block(const std::string& text, std::size_t at) {
-  constexpr char k_ends_of_command[] = ";&|\n)";
   const bool is_substituted = at >= 2 && text.compare(at - 2, 2, "$(") == 0;
   at = text.find_first_of(k_ends_of_command, is_substituted ? std::max(at, text.find(')', at) + 1) : at);
   for (int depth = 1; (at = text.find_first_not_of(";&|\n\t ", at)) != text.npos;) {

@@ -2,7 +2,7 @@
 // Warns of values in a request that are valid, but almost surely not what the user has meant. No value is
 // corrected, because other hosts may have the same slip. Slips in the order of the words are found by
 // cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings(). See also
-// command_warnings.hpp and once_warnings.hpp.
+// command_warnings.hpp and once_warnings.hpp. Nothing here asks the store; lookup/similar_locks.hpp does.
 #pragma once
 
 #include "app/context.hpp"
@@ -10,27 +10,19 @@
 
 namespace klock {
 
+// Whether `name` is like `a,b` or `gpu:0-3`.
+bool is_list_or_range(const std::string& name);
+
+// For `text`, which is `name` or another name or key of the same request.
+void warn_of_missing_part(const std::string& text, const std::string& name, const Context& context);
+// Leaves the forms with braces to warn_of_slips_in_name().
+void warn_of_variable_in_name(const std::string& name, const Context& context);
+
 // `key` is the value of --key.
 void warn_of_slips_in_name(const std::string& name, const std::optional<std::string>& key,
                            const Context& context);
 void warn_of_slips_in_options(const RunRequest& request, const Context& context);
-
-// For a name that may be meant as the key of a lock. May ask the store, which takes 250 ms at most.
-void warn_of_prefixed_name(const std::string& name, const Context& context);
-// For `run` and `acquire`, whose name may be meant as such a key, or as a file of `klock flock`. If the name
-// looks like either, this may ask the store, which takes a second at most.
-void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context);
-// For the request of `run` and `acquire`: the same, and what else suggests that its name or key means another
-// lock.
-void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, const Context& context);
-// For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
-// ms at most.
-void warn_of_several_names(const AcquireRequest& request, const Context& context);
-// For a name that `status` or `wait` has found free. Asks the store only about a list, for 500 ms at most.
-void warn_of_slips_in_free_name(const std::string& name, const Context& context);
-// For a name that `wait` has found free, and that may be meant as all items of a pool. Takes 750 ms at most.
-void warn_of_busy_items(const std::string& name, const Context& context);
 // For the real `path` of the file of `klock flock`. `typed` is the path as the user wrote it, if any.
-void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed = {});
+void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed);
 
 }  // namespace klock

@@ -3,7 +3,7 @@
 // steps.
 #include "app/run/run.hpp"
 
-#include "app/slip_warnings.hpp"
+#include "app/lookup/similar_locks.hpp"
 #include "commands/commands.hpp"
 #include "journal/outcome_file.hpp"
 

@@ -4,6 +4,7 @@
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
+#include "app/lookup/similar_locks.hpp"
 #include "app/slip_warnings.hpp"
 #include "commands/commands.hpp"
 #include "output/state_text.hpp"

@@ -3,6 +3,7 @@
 #include "app/compat/legacy_keys.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
+#include "app/lookup/similar_locks.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/slip_warnings.hpp"
 #include "app/wait_progress.hpp"
@@ -139,7 +140,7 @@ int wait_until_free(const WaitRequest& request) {
   const auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   warn_of_slips_in_name(request.name, request.key, *context);
-  if (lock->name != request.name) warn_of_slips_in_path(request.name, *context);
+  if (lock->name != request.name) warn_of_other_path_meant(request.name, *context);
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
   if (end->status == k_exit_ok && !request.key) {

@@ -5,8 +5,8 @@
 #include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/lookup/flock_state.hpp"
+#include "app/lookup/similar_locks.hpp"
 #include "app/run/plan.hpp"
-#include "app/slip_warnings.hpp"
 #include "app/waiting.hpp"
 #include "flock/descriptor_turn.hpp"
 #include "flock/file_name.hpp"
@@ -335,7 +335,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
-  warn_of_slips_in_path(path, context_, request_.fd ? "" : request_.name);
+  warn_of_other_path_meant(path, context_, request_.fd ? "" : request_.name);
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened

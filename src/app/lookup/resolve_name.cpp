@@ -2,7 +2,7 @@
 #include "app/lookup/resolve_name.hpp"
 
 #include "app/lookup/flock_state.hpp"
-#include "app/slip_warnings.hpp"
+#include "app/lookup/similar_locks.hpp"
 #include "flock/file_name.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"

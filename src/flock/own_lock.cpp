@@ -22,7 +22,9 @@ bool awaits_a_signal(const ProcessFacts& process) {
 }
 
 bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
-  if (process.name == k_guard_name || changes_user(process)) return true;
+  if (process.name == k_guard_name)
+    return !facts_of(process.pid).value_or(process).ignores(k_guard_done_signal);
+  if (changes_user(process)) return true;
   const ProcessFacts below = facts_of(child).value_or(ProcessFacts{});
   // klock waits for its guard and for the fork that is to become a keeper, but not for an orphan that it has
   // adopted. The real flock(1) waits as other programs do.

@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <csignal>
 #include <cstddef>
 #include <functional>
 #include <map>
@@ -17,6 +18,9 @@ namespace klock {
 // script's hold.
 inline constexpr const char* k_guard_name = "lock-guard";
 inline constexpr const char* k_keeper_name = "klock-keeper";
+// A guard ignores this signal once its command has ended and it is about to exit. /proc shows that to all
+// users.
+inline constexpr int k_guard_done_signal = SIGURG;
 
 // Returns "/proc/PID/FILE" for the given `pid` and `file`.
 std::string in_proc(pid_t pid, std::string_view file);

@@ -439,6 +439,8 @@ void Guard::on_child(const siginfo_t& info) {
   if (!is_command) return reap(info.si_pid);
   status_ = wait_status(info);
   command_dead_ = true;
+  // Once the zombie is reaped, an orphan of the command would look like the child that we wait for.
+  if (!options_.tree && !at_check_ && has_living_child()) signal(k_guard_done_signal, SIG_IGN);
   end_interrupted_steps();
   if (!options_.tree && has_living_child())
     leftover_ = leftover_of(command_, status_, own_group_, may_have_ended_in_trap());

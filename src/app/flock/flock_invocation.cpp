@@ -30,7 +30,6 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_time_for_guard_to_end = std::chrono::milliseconds(250);
 // A LockProbe mostly locks a free file for less than this time.
 constexpr Duration k_probe_time = std::chrono::microseconds(300);
 // The longest time for which we leave the file unlocked, so that a keeper that cannot see who has locked the
@@ -112,10 +111,6 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
     if (is_over) return report_busy_file();
     const Duration used = thread_processor_time();
     if (std::ranges::any_of(own, outlasts_us)) {
-      // A guard whose command has just ended seems to wait for us, as it has adopted us.
-      KLOCK_TRY(was_freed, file_.lock(is_shared(), BootClock::now() + k_time_for_guard_to_end));
-      if (was_freed) return std::nullopt;
-      if (std::ranges::none_of(own, outlasts_us)) continue;
       context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;

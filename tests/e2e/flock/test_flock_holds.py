@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Whom `klock flock` excludes, and for how long."""
+import fcntl
 import os
 import pathlib
 import re
@@ -186,6 +187,18 @@ def test_a_detached_line_is_not_refused_while_its_caller_releases(on_redis, redi
     redis.thaw()
     wait_until(lambda: "ran" in script.out or script.err, what="the line has its turn")
     assert (is_silent, script.wait(), script.err) == (True, 0, "")
+
+
+def test_a_detached_line_is_not_refused_during_a_slow_hand_over(on_local):
+    """The guard has adopted the helper, and stays for as long as a full pipe holds up klock's warning about it."""
+    reader, writer = os.pipe()
+    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+    job = on_local.start("flock", "f", "sh", "-c", "sh -c 'klock flock f echo ran; :' 3>&- 2>&1 & exit 1",
+                         env=shells.environment(on_local), stderr=open(writer, "wb"))
+    with open(reader, "rb", buffering=0) as pipe:
+        is_waiting = holds_for(lambda: job.out == "" and job.status is None, 2)
+        pipe.read(1 << 20)
+        assert (is_waiting, job.wait(), wait_until(lambda: job.out, what="the line has its turn")) == (True, 1, "ran\n")
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "zsh", "mksh"])

@@ -10,12 +10,25 @@
 namespace klock {
 namespace {
 
+// A killed klock writes no outcome, and that of an earlier run must not pass for ours. The guard acts before
+// it releases, so it cannot hit the outcome of the next holder.
+void clear_outcome_if_killed(Run& run) {
+  const std::string& path = run.settings.outcome_file.value;
+  if (path.empty()) return;
+  auto& on_klock_gone = run.plan.job.on_klock_gone;
+  on_klock_gone = [earlier = EarlierOutcome(path), release = on_klock_gone](bool started, Instant deadline) {
+    earlier.clear();
+    release(started, deadline);
+  };
+}
+
 // Runs the five steps. If plan_run() or acquire_locks() returns false, the run is over, and its outcome has
 // the reason.
 Status run_steps(Run& run) {
   // Plan: everything that can fail without the store fails before anything is held.
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
+  clear_outcome_if_killed(run);
 
   // Acquire: all locks or none. The guard is forked while the store answers.
   KLOCK_TRY(acquired, acquire_locks(run));

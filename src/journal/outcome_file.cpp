@@ -7,6 +7,7 @@
 #include "util/files/descriptors.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/files/may_access.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 
@@ -115,6 +116,18 @@ Status write_outcome(const std::string& path, const std::string& text) {
     return failure(ErrorKind::system, "the outcome file " + path + " is a program, and is not replaced",
                    "is the variable after --outcome-file empty?");
   return replace(target_of(path), text, &status);
+}
+
+EarlierOutcome::EarlierOutcome(std::string path) : path_(std::move(path)) {
+  if (::stat(path_.c_str(), &status_) != 0) status_ = {};
+}
+
+void EarlierOutcome::clear() const {
+  struct stat now {};
+  if (S_ISREG(status_.st_mode) && ::stat(path_.c_str(), &now) == 0 && is_same_inode(now, status_) &&
+      now.st_mtim.tv_sec == status_.st_mtim.tv_sec && now.st_mtim.tv_nsec == status_.st_mtim.tv_nsec &&
+      read_small_file(path_, 64).starts_with(R"({"name":)"))
+    static_cast<void>(write_outcome(path_, ""));
 }
 
 }  // namespace klock

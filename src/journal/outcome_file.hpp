@@ -4,6 +4,8 @@
 
 #include "util/result.hpp"
 
+#include <sys/stat.h>
+
 #include <string>
 
 namespace klock {
@@ -14,5 +16,19 @@ namespace klock {
 // But a regular file that we may not write to is replaced if possible, even if its owner changes. Errors:
 // system, also if the file is a program.
 Status write_outcome(const std::string& path, const std::string& text);
+
+// The outcome that an earlier run has left in a regular file. Both functions block if the file system hangs.
+class EarlierOutcome {
+ public:
+  explicit EarlierOutcome(std::string path);
+
+  // Empties the file if it has an outcome, and nobody has written to it since the constructor ran. Best
+  // effort.
+  void clear() const;
+
+ private:
+  std::string path_;
+  struct stat status_ {};
+};
 
 }  // namespace klock

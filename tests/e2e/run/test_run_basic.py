@@ -9,7 +9,7 @@ import socket
 import time
 
 import pytest
-from support.proc import SLOW, alive, wait_until
+from support.proc import SLOW, alive, guard_of, wait_until
 
 
 def test_prints_only_what_the_command_prints(every_store):
@@ -237,6 +237,36 @@ def test_outcome_file_tells_the_signal(store, tmp_path):
     path = tmp_path / "outcome.json"
     store.run("run", "--outcome-file", str(path), "n", "--", "sh", "-c", "kill -KILL $$")
     assert json.loads(path.read_text())["command"] == {"signal": "KILL"}
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_a_killed_run_leaves_no_earlier_outcome(store, tmp_path, waits):
+    path = tmp_path / "outcome.json"
+    assert store.run("run", "--outcome-file", str(path), "n", "true").status == 0
+    options = ("--outcome-file", str(path))
+    run = store.hold("n", *options)
+    if waits:
+        (run,) = store.queue("n", 1, options=options)
+    wait_until(lambda: guard_of(run.pid), what="it has a guard")
+    assert json.loads(path.read_text())["outcome"] == "completed"
+    run.send(signal.SIGKILL)
+    wait_until(lambda: path.read_text() == "", what="the earlier outcome is gone")
+
+
+def test_a_killed_run_spares_a_later_outcome_and_other_files(store, tmp_path):
+    path, log, notes = (tmp_path / name for name in ("outcome.json", "log", "notes"))
+    assert store.run("run", "--outcome-file", str(path), "n", "true").status == 0
+    earlier = path.read_text()
+    log.write_text(earlier)
+    notes.write_text("no outcome\n")
+    runs = [store.hold("n", "--outcome-file", str(path)), store.hold("m", "--outcome-file", str(notes))]
+    with log.open("a") as errors:
+        runs.append(store.hold("o", "--outcome-file", "/dev/stderr", stderr=errors))
+    assert store.run("run", "-n", "--outcome-file", str(path), "n", "true").status == 75
+    for run in runs:
+        run.send(signal.SIGKILL)
+    wait_until(lambda: not store.leftovers(), what="the guards have ended")
+    assert (json.loads(path.read_text())["outcome"], log.read_text(), notes.read_text()) == ("busy", earlier, "no outcome\n")
 
 
 def test_a_conflict_that_is_all_right_is_not_told(store):  # cron mails any output

@@ -46,12 +46,10 @@ std::optional<KeeperAnswer> ask_keeper(const std::string& address, Instant deadl
   const Fd connection = connect_abstract(address, SOCK_STREAM);
   if (!connection || wait_ready(connection.get(), POLLIN, deadline, {}) != Ready::descriptor)
     return std::nullopt;
-  KeeperAnswer answer;
-  socklen_t size = sizeof answer.keeper;
-  if (read(connection.get(), &answer.byte, 1) != 1 ||
-      getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &answer.keeper, &size) != 0)
-    return std::nullopt;
-  return answer;
+  char byte = 0;
+  const auto keeper = read(connection.get(), &byte, 1) == 1 ? peer_of(connection) : std::nullopt;
+  if (!keeper) return std::nullopt;
+  return KeeperAnswer{byte, *keeper};
 }
 
 bool contains(const std::string& address, const std::string& part) {

@@ -9,6 +9,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,6 +24,13 @@ namespace {
 
 bool is_any_of(std::string_view word, std::initializer_list<std::string_view> words) {
   return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+// Callers ask for each of many processes, so /proc is only for a sandbox that denies prctl(2).
+std::string own_name() {
+  std::array<char, 16> name{};
+  return prctl(PR_GET_NAME, name.data()) == 0 ? name.data()
+                                              : facts_of(getpid()).value_or(ProcessFacts{}).name;
 }
 
 // The command line, without "busybox" in front of an applet.
@@ -114,8 +122,7 @@ bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor) {
 }
 
 bool is_klock(const ProcessFacts& process) {
-  const auto self = facts_of(getpid());
-  return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
+  return is_any_of(process.name, {"klock", "flock"}) || (!process.name.empty() && process.name == own_name());
 }
 
 bool runs_subcommand(const ProcessFacts& process, std::string_view subcommand) {

@@ -27,10 +27,8 @@ void StopNotice::post() {
 // another container, where the shell's pid means another process.
 void StopNotice::await_others() {
   const Fd notice = address_.empty() ? Fd() : connect_abstract(address_, SOCK_STREAM);
-  ucred keeper{};
-  socklen_t size = sizeof keeper;
-  if (notice && getsockopt(notice.get(), SOL_SOCKET, SO_PEERCRED, &keeper, &size) == 0 && keeper.pid != 0 &&
-      (keeper.uid == 0 || keeper.uid == geteuid()))
+  const auto keeper = peer_of(notice);
+  if (keeper && keeper->pid != 0 && (keeper->uid == 0 || keeper->uid == geteuid()))
     wait_ready(notice.get(), POLLIN, k_never, {});
 }
 

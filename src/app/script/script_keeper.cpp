@@ -46,6 +46,24 @@ std::string steps_address(std::string_view id) {
   return "klock-steps/" + std::string(id);
 }
 
+std::string keeper_address(std::string_view id) {
+  return "klock-keeper/" + std::string(id);
+}
+
+// Best effort. Nobody accepts the connections, as they only serve to learn our pid.
+Fd listen_as_keeper(std::string_view id) {
+  Fd socket = above_stdio(bind_abstract(keeper_address(id), SOCK_STREAM));
+  if (socket && listen(socket.get(), SOMAXCONN) != 0) socket.reset();
+  return socket;
+}
+
+// If each release searched all keepers, the cost would grow with the square of the holds. But an older keeper
+// does not listen, a sandbox may rule the socket out, and anybody can listen at such an address.
+std::vector<pid_t> likely_keepers(std::string_view id) {
+  const auto listener = peer_of(connect_abstract(keeper_address(id), SOCK_STREAM));
+  return listener && has_hold_label(listener->pid, id) ? std::vector{listener->pid} : all_keepers();
+}
+
 class Script final : public KeptWork {
  public:
   Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& socket)
@@ -231,6 +249,7 @@ class Script final : public KeptWork {
   Fd& socket_;
   ScriptSteps steps_;
   ReleaseNotices notices_;
+  const Fd address_ = listen_as_keeper(options_.claim.token.id());
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
@@ -295,7 +314,7 @@ std::optional<ProcessHandle> guard_without_keeper(std::string_view id) {
 
 std::vector<ProcessHandle> end_keepers(std::string_view id) {
   std::vector<ProcessHandle> keepers;
-  for (const pid_t pid : all_keepers()) {
+  for (const pid_t pid : likely_keepers(id)) {
     if (!has_hold_label(pid, id)) continue;
     auto keeper = ProcessHandle::open(pid);
     // Check again: the pid may have been reused before we opened it.

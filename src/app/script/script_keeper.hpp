@@ -42,7 +42,7 @@ class ScriptKeeper {
 bool has_steps_in_other_sessions(std::string_view id);
 
 // Asks the keepers of the hold with this id to release, and returns them. A keeper that is stopping a step
-// releases when that step has ended. Reads all of /proc. Best effort.
+// releases when that step has ended. May read all of /proc. Best effort.
 std::vector<ProcessHandle> end_keepers(std::string_view id);
 
 // The guard that has taken over from the dead keeper of the hold `id`, for as long as that guard may have a

@@ -37,6 +37,12 @@ bool is_release(const ProcessFacts& process) {
   return runs_subcommand(process, "release");
 }
 
+// Drops the ended processes at the end of the list, so that a repeated call mostly reads one process.
+bool any_lives(std::vector<ProcessFacts>& processes) {
+  while (!processes.empty() && has_ended(processes.back())) processes.pop_back();
+  return !processes.empty();
+}
+
 // Groups children of one shell, which are in the order of their birth, into pipelines.
 std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& children) {
   std::vector<std::vector<ProcessFacts>> jobs;
@@ -439,21 +445,20 @@ std::vector<ProcessFacts> ScriptSteps::steps_and_orphans() const {
 }
 
 void ScriptSteps::await_end_of_trap(bool was_released) const {
-  const std::vector<ProcessFacts> steps = steps_and_orphans();
+  std::vector<ProcessFacts> steps = steps_and_orphans();
   const bool is_in_trap = was_released && !steps.empty() && ScriptText(last_shell_).releases_only_in_traps();
-  await_end_of_shell_or(steps, is_in_trap ? k_longest_release : k_longest_trap);
+  await_end_of_shell_or(std::move(steps), is_in_trap ? k_longest_release : k_longest_trap);
 }
 
-void ScriptSteps::await_end_of_shell_or(const std::vector<ProcessFacts>& steps, Duration time) const {
+void ScriptSteps::await_end_of_shell_or(std::vector<ProcessFacts> steps, Duration time) const {
   if (steps.empty()) return;
   const Instant begun = BootClock::now();
   std::vector<ProcessFacts> releases = children();
   std::erase_if(releases, std::not_fn(is_release));
   Instant limit = begun + time;
-  while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit) {
+  while (!shell_.has_ended() && any_lives(steps) && BootClock::now() < limit) {
     // In an outage, the trap's `klock release` takes seconds.
-    if (!std::ranges::all_of(releases, has_ended))
-      limit = std::min(BootClock::now() + time, begun + k_longest_release);
+    if (any_lives(releases)) limit = std::min(BootClock::now() + time, begun + k_longest_release);
     sleep_until(BootClock::now() + std::chrono::milliseconds(10), Interrupt{shell_.fd()});
   }
 }

@@ -71,7 +71,7 @@ class ScriptSteps {
 
   std::vector<ProcessFacts> children() const;
   std::vector<ProcessFacts> young_steps() const;
-  void await_end_of_shell_or(const std::vector<ProcessFacts>& steps, Duration time) const;
+  void await_end_of_shell_or(std::vector<ProcessFacts> steps, Duration time) const;
   std::vector<ProcessFacts> steps_and_orphans() const;
   bool seems_interrupted(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   void await_end_beside_young_steps(const std::function<void()>& answer);

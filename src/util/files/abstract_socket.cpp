@@ -31,4 +31,12 @@ Fd connect_abstract(const std::string& address, int type) {
   return socket_at(address, type, connect);
 }
 
+std::optional<ucred> peer_of(const Fd& connection) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  if (!connection || getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0)
+    return std::nullopt;
+  return peer;
+}
+
 }  // namespace klock

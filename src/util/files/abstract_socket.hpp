@@ -5,6 +5,9 @@
 
 #include "util/fd.hpp"
 
+#include <sys/socket.h>
+
+#include <optional>
 #include <string>
 
 namespace klock {
@@ -13,5 +16,9 @@ namespace klock {
 // to 107 bytes. On failure the descriptor is not open.
 Fd bind_abstract(const std::string& address, int type);
 Fd connect_abstract(const std::string& address, int type);
+
+// Who has called listen(2) at the other end of `connection`; nullopt if that is not open. The pid is 0 if
+// that process is outside of our pid namespace.
+std::optional<ucred> peer_of(const Fd& connection);
 
 }  // namespace klock

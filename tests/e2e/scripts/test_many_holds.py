@@ -47,3 +47,14 @@ def test_a_stop_does_not_read_the_environments_of_other_scripts(on_local):
     assert '"/proc/1/stat"' in calls, "the keeper has searched all processes"
     assert not any(f"/proc/{pid}/environ" in calls for pid in (other.pid, keeper))
     assert shells.finish(other) == 0
+
+
+def test_a_release_beside_a_step_does_not_read_the_keepers_of_other_scripts(on_local):
+    other = shells.hold(on_local, "other")
+    (keeper,) = shells.keepers(on_local)
+    script = shells.run(on_local, """eval "$(klock acquire n)"; sleep 1000 &
+        ASAN_OPTIONS=detect_leaks=0 strace -e trace=%file,pidfd_send_signal,kill klock release n; status=$?; kill $!; exit $status""")
+    assert script.status == 0 and on_local.is_free("n")
+    assert "SIGTERM" in script.err, "the release has gone through the keeper"
+    assert f"/proc/{keeper}/" not in script.err
+    assert shells.finish(other) == 0

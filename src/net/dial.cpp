@@ -125,12 +125,15 @@ Instant share_of(Instant deadline, std::size_t addresses_left) {
 
 }  // namespace
 
+bool needs_lookup(const std::string& host) {
+  Addresses numeric;
+  return !host.empty() && host != "localhost" && !add_numeric(numeric, host.c_str(), 0);
+}
+
 bool look_up_servers(const std::vector<RedisUrl>& servers, Instant deadline, Interrupt interrupt) {
   std::vector<std::string> hosts;
-  Addresses numeric;
   for (const RedisUrl& server : servers)
-    if (!server.host.empty() && server.host != "localhost" && !add_numeric(numeric, server.host.c_str(), 0))
-      hosts.push_back(server.host);
+    if (needs_lookup(server.host)) hosts.push_back(server.host);
   return look_up_slow_names(hosts, deadline, interrupt);
 }
 

@@ -17,6 +17,9 @@ namespace klock {
 // Faults: interrupted, timeout, no_contact, final.
 Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt);
 
+// False for a numeric address, "localhost", and the empty host of a Unix socket.
+bool needs_lookup(const std::string& host);
+
 // Calls look_up_slow_names() for those of `servers` whose host needs a lookup.
 bool look_up_servers(const std::vector<RedisUrl>& servers, Instant deadline, Interrupt interrupt);
 

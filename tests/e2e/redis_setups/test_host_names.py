@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Host names, whatever getent there is. /etc/hosts is the test's own, and nothing else is asked. Needs root."""
+import itertools
+
 import pytest
 from support.clusters import Cluster
 from support.mounts import after_mounts
 from support.proc import SLOW, wait_until
 from support.sentinels import Sentinels
+from support.servers import Proxy
 
 # Alpine's takes no options, and ends at the first word that it does not find.
 ALPINES = '[ "$*" = "ahosts only.getent.test" ] && echo "127.0.0.1       STREAM $2" || exit 2'
@@ -125,3 +128,23 @@ def test_a_cluster_with_slow_names(slow_names, tmp_path):
         works(slow_names(named(site.url, "a.test", "b.test", "c.test")))
     finally:
         site.end()
+
+
+@pytest.mark.parametrize("second", ["master", "replica", "nothing"])
+def test_doctor_finds_two_masters_behind_one_name(with_getent, make_redis, redis, second):
+    other = make_redis(*(("--replicaof", "127.0.0.1", str(redis.port)) if second == "replica" else ()))
+    if second != "nothing":
+        other.client().execute_command("CONFIG", "SET", "bind", "127.0.0.2", "port", redis.port)
+    done = with_getent('echo "127.0.0.1 STREAM"; echo "127.0.0.2 STREAM"', "two.klock.test").run("doctor")
+    assert ("leads to 2 different masters" in done.out, "DANGER" in done.out) == (second == "master",) * 2
+
+
+def test_doctor_finds_two_masters_behind_a_load_balancer(make_klock, make_redis):
+    ports = itertools.cycle([make_redis().port, make_redis().port])
+
+    class InTurn:
+        port = property(lambda _: next(ports))
+
+    with Proxy(InTurn()) as balancer:
+        done = make_klock(balancer.url).run("doctor")
+    assert "DANGER" in done.out and "leads to 2 different masters" in done.out

@@ -5,6 +5,7 @@
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/cluster.hpp"
 #include "store/redis/client/sentinel.hpp"
+#include "store/redis/doctor/masters.hpp"
 #include "store/redis/doctor/permissions.hpp"
 #include "store/redis/facts/failover.hpp"
 #include "store/redis/facts/remedy.hpp"
@@ -234,6 +235,12 @@ Io<std::vector<Finding>> examine(const Topology& topology, const std::string& pr
   KLOCK_TRY(permissions, try_permissions(topology, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
   complete_grants(*findings, user_of(topology));
+  if (const auto* const single = std::get_if<RedisUrl>(&topology)) {
+    // A Redlock takes a server that uses up the time for a silent one.
+    const Instant now = BootClock::now();
+    if (auto rivals = find_rival_masters(*single, now + (deadline - now) / 2, interrupt))
+      findings->push_back(*std::move(rivals));
+  }
   if (sentinels) {
     findings->push_back(*std::move(sentinels));
     findings->push_back(ask_failover(*sentinel, deadline, interrupt));

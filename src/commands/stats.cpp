@@ -12,6 +12,8 @@
 namespace klock {
 namespace {
 
+constexpr Duration k_life_of_unused_group = std::chrono::days(30);
+
 // Returns the current holds and waiters of the groups that match `pattern`. Returns nullopt after a warning
 // if the locks cannot be listed, as the other metrics are still useful.
 std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
@@ -27,6 +29,21 @@ std::optional<Activities> read_activities(const Context& context, const std::str
   return activities;
 }
 
+// A pattern with wildcards, or no pattern, also means the jobs that lack a group of their own.
+void warn_of_unchecked_jobs(const Context& context, const std::string& pattern, Duration period,
+                            const std::optional<GroupStatistics>& other) {
+  if (!pattern.empty() && pattern.find_first_of("*?[") == std::string::npos) return;
+  const std::string store = context.store->describe();
+  if (other && Milliseconds(other->read_wall_ms -
+                            std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period)
+    context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
+                           store, "give other jobs a common --group"));
+  if (period >= k_life_of_unused_group && context.store->capabilities().forgets_groups)
+    context.say.tell(about(pattern,
+                           "a job that has stopped running is forgotten after 30 days, and is not checked",
+                           store, "expect a shorter time, or name each group without wildcards"));
+}
+
 int expect_success(const Context& context, const std::vector<GroupStatistics>& groups,
                    const std::string& pattern, Duration period, const std::optional<GroupStatistics>& other) {
   const std::string store = context.store->describe();
@@ -35,18 +52,11 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
             : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
   if (const std::string group = group_of(pattern, {}); group != pattern && !other)
     hint += "; without --group, this name counts in the group '" + group + "'";
-  if (period > std::chrono::days(30)) hint += "; a group that was not used for 30 days may be forgotten";
+  if (period > k_life_of_unused_group) hint += "; a group that was not used for 30 days may be forgotten";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);
-  // Warn only for no pattern, or one with wildcards, which may also match jobs that are counted under
-  // (other). An exact name is fully answered by its own group.
-  const bool hides_runs =
-      other && Milliseconds(other->read_wall_ms -
-                            std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period;
-  if (hides_runs && !groups.empty() && (pattern.empty() || pattern.find_first_of("*?[") != std::string::npos))
-    context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
-                           store, "give other jobs a common --group"));
+  if (!groups.empty()) warn_of_unchecked_jobs(context, pattern, period, other);
   if (text.empty()) return k_exit_ok;
   if (const auto written = write_stdout(text); !written)
     return report_failure(context.say, {}, {}, written.error());

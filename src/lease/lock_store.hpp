@@ -23,6 +23,7 @@ struct Capabilities {
   bool host_only = false;           // the store does not exclude other hosts
   bool logs_events = true;          // false: journal/ has to pass each event to History::record()
   bool has_advisory_locks = false;  // the server has numbered locks of its own, which no key excludes
+  bool forgets_groups = false;      // the statistics of a group expire after 30 days without use
 
   // Each text says why the store lacks a feature, and is nullptr if the store has it. In this order, the
   // features are needed by --shared, --slots, --max-waiters, --once and Claim::wait_replicas.

@@ -30,7 +30,7 @@ Error plain_error(Fault&& fault) {
 class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore {
  public:
   Store(Topology topology, const std::string& prefix)
-      : LockStore({}), topology_(std::move(topology)), prefix_(prefix) {}
+      : LockStore({.forgets_groups = true}), topology_(std::move(topology)), prefix_(prefix) {}
 
   std::string describe() const override { return redis::describe(topology_); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {

@@ -23,6 +23,7 @@ constexpr Duration k_query_grace = Milliseconds(200);  // extra time once a majo
 
 constexpr Capabilities k_capabilities{
     .name = "a Redlock",
+    .forgets_groups = true,
     .no_shared = "each server would admit readers and writers in a different order",
     .no_slots = "independent servers cannot count slots together",
     .no_queue = "there is no queue that could be counted",

@@ -140,6 +140,14 @@ def test_expect(anywhere):
     assert anywhere.run("stats", "--expect", "1h", "").status == 64
 
 
+@pytest.mark.parametrize("words, warns", [("35d", True), ("30d job*", True), ("35d job", False), ("29d job*", False)])
+def test_expect_warns_if_redis_forgets_a_job_within_the_period(store, words, warns):
+    assert store.run("run", "job", "true").status == 0
+    done = store.run("stats", "--expect", *words.split())
+    warns &= store.url.startswith("redis")
+    assert (done.status, done.out, "is forgotten after 30 days" in done.err, bool(done.err)) == (0, "", warns, warns)
+
+
 def test_expect_goes_by_the_clock_of_the_store(on_redis, wrong_clock):
     on_redis.run("run", "n", "true", env=wrong_clock(-86400))
     assert on_redis.run("stats", "--expect", "1h", env=wrong_clock(86400)).status == 0

@@ -5,6 +5,7 @@
 #include "config/values/option.hpp"
 #include "config/values/stray_character.hpp"
 #include "util/text/number.hpp"
+#include "util/text/split.hpp"
 
 #include <algorithm>
 
@@ -36,17 +37,22 @@ bool has_part(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
 }
 
+// The database comes before the other parameters, because without it the locks would be other locks.
 std::string query_advice(const std::string& scheme, std::string_view query) {
   const std::string names = usual_spelling(query);
   if (has_part(names, "master") || has_part(names, "service")) return k_sentinel_form;
-  if (has_part(query, "pass"))
+  for (const std::string& parameter : split_at(names, '&')) {
+    if (!has_part(parameter, "db=") && !has_part(parameter, "database=")) continue;
+    const auto number = to_number<unsigned>(parameter.substr(parameter.find('=') + 1));
+    const char* const place = scheme.ends_with("sentinel") ? "://HOST/MASTER/" : "://HOST/";
+    return "the database goes after a slash: " + scheme + place + (number ? std::to_string(*number) : "DB");
+  }
+  if (has_part(names, "sentinelpass") || has_part(names, "sentinel-pass"))
+    return "for the Sentinels' password use KLOCK_SENTINEL_PASSWORD_FILE";
+  if (has_part(names, "pass"))
     return "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml";
-  if (has_part(query, "ssl") || has_part(query, "tls")) return "for TLS use rediss://HOST and --tls-ca";
-  if (has_part(query, "timeout")) return "use --store-timeout";
-  if (!has_part(query, "db=") && !has_part(query, "database=")) return "leave them out";
-  const auto number = to_number<unsigned>(query.substr(query.find('=') + 1));
-  const char* const place = scheme.ends_with("sentinel") ? "://HOST/MASTER/" : "://HOST/";
-  return "the database goes after a slash: " + scheme + place + (number ? std::to_string(*number) : "DB");
+  if (has_part(names, "ssl") || has_part(names, "tls")) return "for TLS use rediss://HOST and --tls-ca";
+  return has_part(names, "timeout") ? "use --store-timeout" : "leave them out";
 }
 
 }  // namespace

@@ -20,6 +20,8 @@ def check(done, text):
     ("tcp://{h}", "redis://HOST"), ("tls://{h}", "rediss://HOST"), ("redis+sentinel://{h}", "/MASTER"),
     ("unix:{path}", "unix:///PATH"), ("redis://{path}", "unix:///PATH"), ("{path}", "local:/DIR"), ("local{path}", "':'"),
     ("redis://{h}?db=2", "redis://HOST/2"), ("rediss://:s3cret@{h}?db=2", "rediss://HOST/2"),
+    ("redis://{h}?DB=3", "redis://HOST/3"), ("redis://{h}?socket_timeout=5&db=3&protocol=2", "redis://HOST/3"),
+    ("redis://{h}?Password=s3cret", "password-file"), ("redis-sentinel://{h}/m?sentinelPassword=s3cret", "KLOCK_SENTINEL_PASSWORD_FILE"),
     ("redis://{h}?password=s3cret", "password-file"), ("redis://{h}?ssl=true", "rediss://"),
     ("redis-sentinel://{h}?sentinelMasterId=m", "HOST/MASTER"), ("redis-sentinel://{h}/0#m", "HOST/MASTER"),
     ("\u201credis://{h}\u201d", "typographic quote"), ("redis://{h}\u00a0", "no-break space"),

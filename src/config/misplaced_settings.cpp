@@ -25,7 +25,7 @@ constexpr std::string_view k_other_words_for_url =
     "uri, dsn, store, server, host, redis, url-file, store-url, redis-url, redis-host, database-url, "
     "postgres-url, backend, addr, address, endpoint, dir, lock-dir";
 constexpr std::string_view k_other_words_for_prefix = "namespace, key-prefix";
-constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
+constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path, config-dir";
 constexpr const char* k_other_system_files[] = {
     "/etc/klock.toml", "/etc/klock.conf", "/etc/xdg/klock/klock.toml", "/usr/local/etc/klock/klock.toml"};
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.klock/klock.toml",
@@ -77,6 +77,28 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
+// A line such as `TZ=UTC KLOCK_URL=...` sets only one variable in a crontab or a file of variables. A command
+// line or a list of options may mention KLOCK_URL too.
+bool has_swallowed_url(std::string_view value) {
+  const std::vector<std::string> words = split_at(value, ' ');
+  const auto is_assignment = [](const std::string& word) { return word.find('=') != word.npos; };
+  return value.find(" KLOCK_URL=") != value.npos && !words.front().starts_with('-') &&
+         !words.front().ends_with("env") && std::all_of(words.begin() + 1, words.end(), is_assignment);
+}
+
+// A server's URL may be within the value of another variable.
+void add_url_in_values(std::vector<std::string>& warnings) {
+  for (char** entry = environ; *entry != nullptr; ++entry) {
+    const std::string_view text = *entry;
+    const std::string variable(text.substr(0, text.find('=')));
+    const std::string_view value = text.substr(std::min(variable.size() + 1, text.size()));
+    if (value.find("://") == value.npos) continue;
+    if (has_item("KLOCK_OPTS, KLOCK_OPTIONS, KLOCK_ARGS, KLOCK_FLAGS", variable) || has_swallowed_url(value))
+      warnings.push_back("warning: klock does not read the URL within the variable '" + variable +
+                         "', so the store is this host; set KLOCK_URL on its own");
+  }
+}
+
 // A script may have built the URL from such a variable, so a value that stands in the URL is no slip.
 void add_parts_of_url(const RawValues& values, std::vector<std::string>& warnings) {
   const auto given = values.find("url");
@@ -118,6 +140,9 @@ bool is_read(const std::string& path) {
 void add_unread_server(std::vector<std::string>& warnings) {
   std::vector<std::string> paths = {"/etc/default/klock", "/etc/sysconfig/klock", "/etc/environment",
                                     "/etc/profile.d/klock.sh"};
+  // Only a shell expands the tilde.
+  if (const std::string xdg = variable_text("XDG_CONFIG_HOME"); xdg.starts_with("~/"))
+    paths.push_back(variable_text("HOME") + xdg.substr(1) + "/klock/klock.toml");
   const Directory entries = open_directory("/etc/klock");
   while (const dirent* entry = entries ? readdir(entries.get()) : nullptr)
     if (const std::string name = entry->d_name; name == "klock")
@@ -167,6 +192,7 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   // The other subcommands name their store in their answer, or go by a token.
   if (takes_locks || subcommand == "wait") add_variables(values, subcommand, warnings);
   if (takes_locks) add_parts_of_url(values, warnings);
+  if (takes_locks && !values.contains("url")) add_url_in_values(warnings);
   add_keys_in_comments(values, warnings);
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))

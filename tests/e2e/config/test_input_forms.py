@@ -414,6 +414,21 @@ def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variab
     assert klock.run("run", "--url", "local:", "--prefix", "p:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
 
 
+@pytest.mark.parametrize("variable, value, warns", [
+    ("TZ", "UTC KLOCK_URL=redis://db", True), ("LANG", "C TZ=UTC KLOCK_URL=redis://db", True), ("KLOCK_OPTS", "-n --url redis://db", True),
+    ("KLOCK_CONFIG_DIR", "/srv/klock", True), ("XDG_CONFIG_HOME", "~/xdg", True), ("XDG_CONFIG_HOME", "~/none", False),
+    ("LINE", "env KLOCK_URL=redis://db", False), ("DOCKER_OPTS", "-e KLOCK_URL=redis://db", False),
+    ("MESSAGE", "Add KLOCK_PREFIX=app:", False), ("KLOCK_OPTS", "-n --url local:", False)])
+def test_a_setting_within_another_variable_gets_a_warning(make_klock, tmp_path, variable, value, warns):
+    klock, name = make_klock(), tmp_path.name
+    os.makedirs(klock.env["HOME"] + "/xdg/klock")
+    with open(klock.env["HOME"] + "/xdg/klock/klock.toml", "w", encoding="ascii") as file:
+        file.write('url = "redis://db"\n')
+    done = klock.run("run", name, "true", env={variable: value})
+    assert (done.status, "does not read" in done.err, bool(done.err)) == (0, warns, warns)
+    assert klock.run("run", "--config", "/dev/null", "--url", "local:", "--prefix", "p:", name, "true", env={variable: value}).err == ""
+
+
 @pytest.mark.parametrize("variable, option", [("KLOCK_ONCE", "--once"), ("KLOCK_SLOTS", "--slots"), ("KLOCK_KEY", "--key")])
 def test_a_variable_for_an_option_that_chooses_the_lock_gets_a_warning(on_local, variable, option):
     done = on_local.run("run", "n", "true", env={variable: "5"})

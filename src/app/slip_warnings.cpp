@@ -101,7 +101,7 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
 }
 
-void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed) {
+void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& with_links) {
   const std::string accident = path.find(" #") != path.npos ? "contains a comment" : stray_character(path);
   if (has_braced_variable(path))
     context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
@@ -111,7 +111,7 @@ void warn_of_slips_in_path(const std::string& path, const Context& context, cons
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},
                            "lock a file outside of the volume, or use klock run"));
-  if (is_below_deployment_link(path, typed))
+  if (is_below_deployment_link(path, with_links))
     context.say.tell(about(path, "warning: this real path changes with each deployment, and so does the lock",
                            {}, "lock a file outside of the releases, or use klock run"));
   if (accident.empty()) return;

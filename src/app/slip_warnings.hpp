@@ -22,7 +22,7 @@ void warn_of_variable_in_name(const std::string& name, const Context& context);
 void warn_of_slips_in_name(const std::string& name, const std::optional<std::string>& key,
                            const Context& context);
 void warn_of_slips_in_options(const RunRequest& request, const Context& context);
-// For the real `path` of the file of `klock flock`. `typed` is the path as the user wrote it, if any.
-void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed);
+// For the real `path` of the file of `klock flock`. `with_links` comes from path_with_links().
+void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& with_links);
 
 }  // namespace klock

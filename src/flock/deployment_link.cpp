@@ -58,7 +58,8 @@ bool is_release_name(const std::string& name) {
 std::string absolute_as_typed(const std::string& typed) {
   if (typed.starts_with('/')) return typed;
   const std::string directory = variable_text("PWD");
-  return (is_same_inode(directory, ".") ? directory : real_path(".")) + '/' + typed;
+  return (is_same_inode(directory, ".") ? directory : real_path(".")) + '/' +
+         typed.substr(typed.starts_with("./") ? 2 : 0);
 }
 
 // Whether the typed path has a link such as `current`, or a link that brings in the name of a release. The
@@ -69,7 +70,7 @@ bool has_typed_link(const std::string& real, const std::string& typed) {
   const auto directories_of = [](const std::string& path) {
     return split_at(path.substr(0, path.rfind('/')), '/');
   };
-  const std::vector<std::string> given = directories_of(absolute_as_typed(typed));
+  const std::vector<std::string> given = directories_of(typed);
   const std::vector<std::string> found = directories_of(real);
   const auto is_lost = [&](const char* link) {
     return std::ranges::count(given, link) > std::ranges::count(found, link);
@@ -81,7 +82,7 @@ bool has_typed_link(const std::string& real, const std::string& typed) {
 }
 
 // A descriptor does not show by which path it was opened. A script reaches a file below its own directory, or
-// below the working directory, most likely through that directory. Returns "" for any other file.
+// below the working directory, most likely through that directory. Returns `real` if neither has a link.
 std::string likely_path_of_descriptor(const std::string& real) {
   const std::vector<ProcessFacts> callers = ancestor_processes();
   const auto shell = std::ranges::find_if(callers, is_shell);
@@ -89,15 +90,19 @@ std::string likely_path_of_descriptor(const std::string& real) {
   const std::string script = call.has('c') ? "" : call.operand;
   for (const std::string& directory : {script.substr(0, script.rfind('/') + 1), std::string("./")})
     if (const std::string start = real_path(directory + ".") + '/'; real.starts_with(start))
-      return directory + real.substr(start.size());
-  return {};
+      if (std::string path = absolute_as_typed(directory + real.substr(start.size())); path != real)
+        return path;
+  return real;
 }
 
 }  // namespace
 
-bool is_below_deployment_link(const std::string& real, const std::string& typed) {
-  const std::string given = typed.empty() ? likely_path_of_descriptor(real) : typed;
-  return has_link_beside(real) || (!given.empty() && given != real && has_typed_link(real, given));
+std::string path_with_links(const std::string& real, const std::string& typed) {
+  return typed.empty() ? likely_path_of_descriptor(real) : absolute_as_typed(typed);
+}
+
+bool is_below_deployment_link(const std::string& real, const std::string& with_links) {
+  return has_link_beside(real) || (with_links != real && has_typed_link(real, with_links));
 }
 
 }  // namespace klock

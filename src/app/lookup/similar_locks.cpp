@@ -3,6 +3,7 @@
 
 #include "app/slip_warnings.hpp"
 #include "config/values/item_list.hpp"
+#include "flock/deployment_link.hpp"
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
@@ -117,7 +118,7 @@ bool is_used_below_run(const std::string& path, const Context& context) {
 // Whether a host on which `typed` is the real path has that path's lock now. The links /var/lock and /var/run
 // are too common to cost each line a request, so there the host without the link warns.
 bool is_held_as_typed(const std::string& path, const std::string& typed, const Context& context) {
-  return typed.starts_with('/') && typed != path && !typed.starts_with("/var/lock/") &&
+  return typed != path && typed.find("/../") == typed.npos && !typed.starts_with("/var/lock/") &&
          !typed.starts_with("/var/run/") && is_known_to_be_held(flock_name(typed), context);
 }
 
@@ -215,13 +216,15 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
 }
 
 void warn_of_other_path_meant(const std::string& path, const Context& context, const std::string& typed) {
-  warn_of_slips_in_path(path, context, typed);
-  if (context.store->capabilities().host_only) return;
+  const bool is_host_only = context.store->capabilities().host_only;
+  const std::string with_links = is_host_only ? path : path_with_links(path, typed);
+  warn_of_slips_in_path(path, context, with_links);
+  if (is_host_only) return;
   if (is_used_below_run(path, context))
     context.say.tell(about(path, "warning: on other hosts this path leads into /run, which is another lock",
                            context.store->describe(), "name the file by its path in /run on all hosts"));
-  if (is_held_as_typed(path, typed, context))
-    context.say.tell(about(typed,
+  if (is_held_as_typed(path, with_links, context))
+    context.say.tell(about(with_links,
                            "warning: this path is locked where it is no link, but here it leads to " + path +
                                ", which is another lock",
                            context.store->describe(),

@@ -72,3 +72,13 @@ def test_a_line_that_joins_with_another_file_in_a_container_of_the_same_name_war
     container = "unshare --pid --fork --mount-proc sh -c 'mount -t tmpfs none d; klock flock -n d/f true; exit $?'"
     done = shells.run(on_redis, f"mkdir d; klock flock -o d/f {container}")
     assert done.status == 0 and "runs beside that holder" in done.err
+
+
+@pytest.mark.parametrize("line", ["cd data && klock flock f true", "cd data && klock flock ./f true",
+                                  "cd data && exec 9>f && klock flock 9", "sh data/job"])
+def test_a_link_in_the_working_directory_or_the_script_s_path_gets_that_warning_too(on_redis, line):
+    assert shells.run(on_redis, "mkdir disk; ln -s disk data; echo 'exec 9>data/f; klock flock 9' >disk/job").status == 0
+    assert shells.run(on_redis, line).err == ""
+    on_redis.hold(f"flock:{os.path.realpath(on_redis.directory)}/data/f")
+    done = shells.run(on_redis, line)
+    assert done.status == 0 and "is locked where it is no link" in done.err

@@ -10,6 +10,7 @@
 #include "util/interrupt.hpp"
 
 #include <poll.h>
+#include <sys/wait.h>
 
 #include <algorithm>
 #include <iterator>
@@ -24,6 +25,22 @@ pid_t visible_script(const LockedFile::Options& options) {
   if (!options.takers || options.takers->empty()) return 0;
   const ProcessFacts& taker = options.takers->back();
   return taker.is_hidden() ? options.watch.user() : taker.pid;
+}
+
+// The youngest child of `script`, if the script is waiting for a child.
+std::optional<ProcessFacts> awaited_child_of(const ProcessFacts& script) {
+  std::vector<ProcessFacts> children;
+  const auto waits = [&] {
+    if (waits_for_a_child(script)) children = all_children(script.pid);
+    return !children.empty();
+  };
+  return holds_while_asleep(script, waits) ? std::optional(children.back()) : std::nullopt;
+}
+
+// Takes a new snapshot, because a background job ignores its signals only a moment after its fork.
+bool runs_in_foreground(const std::optional<ProcessFacts>& step) {
+  const auto now = step ? facts_of(step->pid) : std::nullopt;
+  return now && is_same_process(*step, *now) && now->state != 'Z' && !looks_like_background(*now);
 }
 
 // Whether /proc shows that the klock process `run` holds a plain name, and so does not keep our file's lock.
@@ -93,6 +110,14 @@ Instant LockedFile::next_check() const {
   return is_stopping_ ? k_never : watch_.next_check();
 }
 
+// Before Linux 6.15 we mostly do not learn the script's status. A step that outlives the script's wait for it
+// shows the interruption too.
+void LockedFile::note_awaited_step() {
+  if (is_host_only_ || runs_in_foreground(awaited_step_)) return;
+  const auto script = facts_of(likely_orphans_.shell());
+  awaited_step_ = script ? awaited_child_of(*script) : std::nullopt;
+}
+
 const char* LockedFile::end(bool is_stopping) {
   std::erase_if(left_behind_, has_ended);  // their pids may be reused
   likely_orphans_.follow_shell();
@@ -105,6 +130,7 @@ const char* LockedFile::end(bool is_stopping) {
     seen = watch_.check_if_due();
   has_ended_ |= seen == LockWatch::Seen::ended;
   if (has_ended_) return "the file was closed or unlocked";
+  note_awaited_step();
   // The reader of the listener's pipe may have the file too, and cannot end while the keeper has that pipe.
   if (has_listener_ended) listener_ = nullptr;
   if (is_abandoned()) {
@@ -169,7 +195,8 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-// Returns the wait status, or 0 if the script lives on or its status is unknown.
+// Returns the wait status, or 0 if the script lives on. An unknown status counts as a failure if a step in
+// the foreground has outlived the script, and otherwise as 0.
 int LockedFile::script_status() const {
   const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
   if (!script) return 0;
@@ -178,7 +205,8 @@ int LockedFile::script_status() const {
   // A process closes its files shortly before it has a status.
   if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
     wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
-  return script->has_ended() ? script->wait_status().value_or(0) : 0;
+  if (!script->has_ended()) return 0;
+  return script->wait_status().value_or(runs_in_foreground(awaited_step_) ? W_EXITCODE(1, 0) : 0);
 }
 
 bool LockedFile::may_have_left_work() const {

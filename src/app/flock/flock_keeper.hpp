@@ -58,6 +58,7 @@ class LockedFile final : public KeptWork {
 
  private:
   bool is_abandoned() const;
+  void note_awaited_step();
   int script_status() const;
   StopPlan stop_plan_for_users() const;
   void await_check(Instant limit);
@@ -77,7 +78,8 @@ class LockedFile final : public KeptWork {
   const int signal_;
   const Duration grace_;
   const bool is_host_only_;
-  LikelyOrphans likely_orphans_;  // of the script
+  LikelyOrphans likely_orphans_;              // of the script
+  std::optional<ProcessFacts> awaited_step_;  // the script was seen to wait for it
   // The process whose error pipe we keep, until the lock outlasts it.
   const ProcessHandle* listener_ = nullptr;
   std::string moved_to_;  // the file's path, if a move to another directory has ended the hold

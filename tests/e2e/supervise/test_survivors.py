@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """klock names a process that outlives the lock of an interrupted job, whatever has kept the stop from reaching it."""
 import os
+import pathlib
 import signal
 import subprocess
 import sys
@@ -338,6 +339,29 @@ def test_the_step_of_a_killed_script_with_a_descriptor_is_named(on_redis, throug
     job.send(signal.SIGTERM)
     wait_until(lambda: "goes on without the lock" in job.err, 10, "the step is named")
     os.kill(step, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("text, is_named", [("{} 9>&-", True), ("sleep 1000 9>&- & {} 9>&-", True),
+                                            ("{} 9>&- & cat", False), ("cat <&0 & pid=$!; {} 9>&- & wait $pid", False)])
+def test_that_step_is_named_even_if_the_script_s_status_is_unknown(on_redis, deny, text, is_named):
+    """Without pidfds, as on an older kernel, the status is gone once the script's caller has it."""
+    on_redis.through = [deny("pidfd_open", "ENOSYS")]
+    script = f"exec 3>&1 9>f; echo $$ >script; klock flock 9; {text.format(STEP)}; :"
+    job = shells.start(on_redis, 'bash -c "$SCRIPT"; echo over', env={"SCRIPT": script}, preexec_fn=shells.in_the_foreground)
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    on_redis.through = []
+    job.await_rest()
+    assert not on_redis.is_free("./f")  # this makes the keeper look
+    (keeper,) = shells.keepers(on_redis)
+    os.kill(keeper, signal.SIGSTOP)
+    if is_named:
+        os.kill(int(pathlib.Path(on_redis.directory, "script").read_text()), signal.SIGKILL)
+    assert shells.finish(job) == 0
+    os.kill(keeper, signal.SIGCONT)
+    wait_until(lambda: not shells.keepers(on_redis), what="the hold has ended")
+    assert (f"{step} (sleep)" in job.err, "klock:" in job.err) == (is_named, is_named)
+    for process in on_redis.leftovers():
+        os.kill(process.pid, signal.SIGKILL)
 
 
 # Each generation forks the next one and ends at once, so that no reading of /proc finds a living one.

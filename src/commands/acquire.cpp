@@ -301,17 +301,17 @@ Result<ProcessHandle> find_shell(const AcquireRequest& request) {
   return shell || is_kept(request) ? std::move(shell) : ProcessHandle::open(getpid());
 }
 
-// ksh uses a socket for a pipe.
-bool is_pipe(int fd) {
+mode_t mode_of_output() {
   struct stat info {};
-  return fstat(fd, &info) == 0 && (S_ISFIFO(info.st_mode) || S_ISSOCK(info.st_mode));
+  return fstat(STDOUT_FILENO, &info) == 0 ? info.st_mode : 0;
 }
 
 // A shell that evaluates our output tests whether the owner lives. Without such a shell we have to warn.
 void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandle& owner,
                                const Context& context) {
   if (!is_kept(request) || request.pid) return;
-  const bool is_piped = is_pipe(STDOUT_FILENO);
+  const mode_t output = mode_of_output();
+  const bool is_piped = S_ISFIFO(output) || S_ISSOCK(output);  // ksh uses a socket for a pipe
   if (!is_our_proc() && !is_piped)
     context.say.tell(about(
         request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
@@ -322,7 +322,8 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
   if (!is_shell(*shell) && !(script.only_passes_on_arguments() && shares_our_output(*shell))) return;
   if (script.ends_with_evaluated_acquire() || script.only_retries_acquire() ||
       script.only_passes_on_arguments() ||
-      (shares_our_output(*shell) ? script.ends_with_acquire() : !is_piped && only_acquires(*shell)))
+      ((shares_our_output(*shell) || S_ISREG(output)) && script.ends_with_acquire()) ||
+      (!is_piped && !shares_our_output(*shell) && only_acquires(*shell)))
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));

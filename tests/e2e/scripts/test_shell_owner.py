@@ -233,3 +233,11 @@ def test_a_relative_path_as_the_name_gets_a_warning_on_a_terminal(on_local):
 def test_a_helper_or_subshell_is_warned_only_if_it_does_no_work(on_local, text, warns):
     done = shells.run(on_local, text + "; :")
     assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+@pytest.mark.parametrize("last, warns", [("klock acquire n >>job.env", True), ("klock acquire n >job.env || exit", True),
+                                         ("klock acquire --no-keeper n >job.env", False), ("klock acquire -n n >/dev/null", False),
+                                         ("klock acquire n >job.env; . ./job.env; date", False)])
+def test_a_step_of_a_workflow_that_ends_by_saving_the_text_gets_a_warning(on_local, last, warns):
+    done = shells.run(on_local, 'printf "set -e\\n%s\\n" "$LAST" >step; bash step; :', env={"LAST": last})
+    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)

@@ -123,6 +123,10 @@ Expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
   if (path.find('@') != std::string_view::npos)
     return malformed("'@' after '/'", "in a password write / as %2F and @ as %40");
   if (const std::size_t at = authority.rfind('@'); at != std::string_view::npos) {
+    // The end of such a password would be taken for the host, and so be shown and sent to a name server.
+    if (authority.find("password=", authority.find('?')) < at)
+      return malformed("parameters after '?' are not supported",
+                       "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml");
     if (!take_login(authority.substr(0, at), url))
       return malformed("bad percent-encoding before '@'", "in a password write % as %25");
     authority.remove_prefix(at + 1);

@@ -325,6 +325,13 @@ TEST(RedactUrl, HidesPasswordsInTheStyleOfOtherClients) {
     expect_secret_kept(text);
 }
 
+TEST(RedactUrl, TheEndOfAPasswordInAParameterIsNoHost) {
+  const std::string text = "redis://h:6379?password=a@s3cret";
+  EXPECT_FALSE(parse_store_url(text));
+  expect_secret_kept(text);
+  EXPECT_EQ(redis("redis://:a?b=c@h").host, "h");
+}
+
 TEST(RedactUrl, KeepsTheSecretInEveryPrefixAndSingleByteChange) {
   for (const std::string whole :
        {"redis://alice:s3cret@db1.example.org:6379/0", "redis://:s3cret@db1", "redis://:s3cret@[::1]:6379/15",

@@ -72,8 +72,10 @@ bool has_typed_link(const std::string& real, const std::string& typed) {
   };
   const std::vector<std::string> given = directories_of(typed);
   const std::vector<std::string> found = directories_of(real);
-  const auto is_lost = [&](const char* link) {
-    return std::ranges::count(given, link) > std::ranges::count(found, link);
+  // A further link may lead out of the release again, as `current/tmp` does to `shared/tmp`.
+  const auto is_lost = [&](const std::string& link) {
+    return std::ranges::count(given, link) > std::ranges::count(found, link) &&
+           real.starts_with(real_path(typed.substr(0, typed.rfind('/' + link + '/') + 1) + link) + '/');
   };
   const auto is_gained = [&](const std::string& name) {
     return is_release_name(name) && std::ranges::count(given, name) == 0;

@@ -618,6 +618,12 @@ def test_a_link_that_leads_into_a_release_gets_a_warning(on_redis, line, link, t
     assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
 
 
+@pytest.mark.parametrize("line", ["klock flock current/tmp/f true", "cd current; klock flock ../../shared/tmp/f true"])
+def test_a_path_that_leads_out_of_the_release_again_gets_no_warning(on_redis, line):
+    done = shells.run(on_redis, f"mkdir -p releases/1 shared/tmp; ln -s releases/1 current; ln -s ../../shared/tmp current; {line}")
+    assert (done.status, done.err) == (0, "")
+
+
 def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
     done = make_klock(f"local:{tmp_path}/locks?ttl=2m").run("run", "n", "true")
     assert done.status == 0 and "has a parameter in its path" in done.err

@@ -158,14 +158,16 @@ def test_a_lost_hold_passes_on_its_place_and_fence(on_redis, client, outer, name
     script = shells.start(on_redis, outer, env={"WORK": work})
     wait_until(lambda: script.out, what="the caller has its fence")
     assert "flock" not in outer or script.wait() == 0
-    for keeper in (keepers := shells.keepers(on_redis)):
-        os.kill(keeper, signal.SIGSTOP)
+    # A renewal would find the loss, and stop the work. In the first case the shell has become the run.
+    renewers = [script.pid] if outer.startswith("klock run") else shells.keepers(on_redis)
+    for renewer in renewers:
+        os.kill(renewer, signal.SIGSTOP)
     client.flushall()
     others = int(shells.run(on_redis, f"klock run {name} printenv KLOCK_FENCE").out)
     script.popen.stdin.close()
     wait_until(lambda: script.out.count("\n") == 2, what="the nested run has its fence")
-    for keeper in keepers:
-        os.kill(keeper, signal.SIGCONT)
+    for renewer in renewers:
+        os.kill(renewer, signal.SIGCONT)
     script.wait()
     first, second = map(int, script.out.split())
     assert first == second < others

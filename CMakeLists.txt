@@ -7,29 +7,21 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
+# A run executes most of its code only once, so small code is fast code. A packager's own choice stands.
+if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES AND NOT CMAKE_CXX_FLAGS MATCHES "(^| )-O")
+  set_property(CACHE CMAKE_BUILD_TYPE PROPERTY VALUE MinSizeRel)
+endif()
+
 # Most of the time that a file takes goes into headers and templates which its neighbours need too.
 option(CMAKE_UNITY_BUILD "Compile the files of a room together" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 
 option(KLOCK_DEV "Warnings are errors" OFF)
-option(KLOCK_STATIC "Link every library into the binary" OFF)
+option(BUILD_TESTING "Build the tests, which need GoogleTest" ${KLOCK_DEV})
+set(KLOCK_STATIC OFF CACHE STRING "Link every library into the binary: ON, OFF or IF_POSSIBLE")
 set(KLOCK_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
 
-find_package(PkgConfig REQUIRED)
-find_package(CLI11 REQUIRED)
-find_package(nlohmann_json REQUIRED)
-find_package(tomlplusplus QUIET)
-find_package(Threads REQUIRED)
-# The tests start klock many thousand times, and a start pays for what is linked dynamically. libpq and klock must use
-# the same copy of OpenSSL.
-include(src/cmake/Libpq.cmake)
-if(KLOCK_STATIC_LIBPQ)
-  set(OPENSSL_USE_STATIC_LIBS ON)
-endif()
-find_package(OpenSSL 3.0 REQUIRED)
-pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
-pkg_check_modules(libmd REQUIRED IMPORTED_TARGET libmd)
-pkg_check_modules(libutf8proc REQUIRED IMPORTED_TARGET libutf8proc)
+include(src/cmake/Libraries.cmake)
 
 add_compile_options(-fno-plt)
 # Looking for what to warn of takes a tenth of the compiler's time, which only developers should spend.
@@ -60,11 +52,14 @@ endif()
 
 # klock parses what a network sends, often as root (tests/house/hardening.py).
 if(NOT KLOCK_SANITIZE)
-  add_compile_options(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_compile_options(-fstack-protector-strong)
+  if(NOT CMAKE_CXX_FLAGS MATCHES _FORTIFY_SOURCE)  # A packager may ask for a higher level.
+    add_compile_options(-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  endif()
   add_link_options(LINKER:-z,relro,-z,now,-z,noexecstack)
 endif()
 
-# Relocations are paid at each start too.
+# The tests start klock many thousand times, and each start pays for relocations.
 if(KLOCK_DEV AND NOT KLOCK_SANITIZE MATCHES thread)
   add_link_options(-no-pie)
 endif()
@@ -77,6 +72,9 @@ include(src/cmake/Precompiled.cmake)
 include(src/cmake/Scripts.cmake)
 include(src/cmake/Completions.cmake)
 add_subdirectory(src)
+if(KLOCK_STATIC OR KLOCK_DEV)
+  include(src/cmake/Static.cmake)
+endif()
 
 include(CTest)
 if(BUILD_TESTING)

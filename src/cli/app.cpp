@@ -10,15 +10,6 @@
 #include <map>
 #include <utility>
 
-// CLI11 includes <iostream>, which sets up the standard streams and a locale before main() begins. That costs
-// 2 % of klock's start-up time, for streams that klock never uses. In the static build the linker replaces
-// the setup and its cleanup with these empty functions (--wrap in src/CMakeLists.txt). So klock must never
-// call a function of CLI11 that prints, such as App::exit().
-void klock_no_stream_setup() __asm__("__wrap__ZNSt8ios_base4InitC1Ev");
-void klock_no_stream_setup() {}
-void klock_no_stream_flush() __asm__("__wrap__ZNSt8ios_base4InitD1Ev");
-void klock_no_stream_flush() {}
-
 namespace klock {
 namespace {
 

@@ -19,25 +19,6 @@
 #include <ctime>
 #include <optional>
 
-#ifdef KLOCK_STATIC
-// When linked statically, OpenSSL probes the processor twice: ahead of all constructors, which would slow
-// down every start, and again at its first use. The linker sends both calls here (--wrap in CMakeLists.txt),
-// and only the second is passed on.
-void klock_probe_processor() __asm__("__real_OPENSSL_cpuid_setup");
-void klock_probe_processor_if_used() __asm__("__wrap_OPENSSL_cpuid_setup");
-
-namespace {
-bool constructors_have_run = false;
-[[gnu::constructor]] void note_constructors() {
-  constructors_have_run = true;
-}
-}  // namespace
-
-void klock_probe_processor_if_used() {
-  if (constructors_have_run) klock_probe_processor();
-}
-#endif
-
 namespace klock {
 namespace {
 

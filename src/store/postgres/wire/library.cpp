@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/wire/library.hpp"
 
+#include <libpq-fe.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <pwd.h>
@@ -13,20 +14,17 @@
 // NOLINTBEGIN(readability-identifier-naming): libpq dictates these names.
 extern "C" {
 
-// The PG* variables belong to the job. Some of them, such as PGSERVICE and PGTZ, have no parameter that would
-// override them, so libpq sees no environment at all (cmake/Libpq.cmake).
+// libpq calls the next three functions in place of the real ones; cmake/Static.cmake says why.
 char* klock_libpq_getenv(const char*) {
   return nullptr;
 }
 
-// The real function would load the modules of the name service. libpq is given the user and all paths.
+// libpq is given the user and all paths.
 int klock_libpq_getpwuid_r(uid_t, passwd*, char*, std::size_t, passwd** found) {
   *found = nullptr;
   return 0;
 }
 
-// A login by SCRAM computes SHA-256 some thousand times. With OpenSSL's own function, each of those would
-// look the algorithm up again, which takes most of the time of a whole run.
 const EVP_MD* klock_libpq_sha256() {
   static const EVP_MD* const fetched = EVP_MD_fetch(nullptr, "SHA2-256", nullptr);
   return fetched != nullptr ? fetched : EVP_sha256();
@@ -69,6 +67,13 @@ KLOCK_NO_LDAP(set_option)
 KLOCK_NO_LDAP(simple_bind)
 KLOCK_NO_LDAP(unbind)
 KLOCK_NO_LDAP(value_free_len)
+
+// libpq 18 keeps its login by OAuth in another archive, which needs curl. That login also needs parameters
+// that klock never passes.
+PostgresPollingStatusType pg_fe_run_oauth_flow(PGconn*) {
+  return PGRES_POLLING_FAILED;
+}
+void pg_fe_cleanup_oauth_flow(PGconn*) {}
 }
 // NOLINTEND(readability-identifier-naming)
 #endif

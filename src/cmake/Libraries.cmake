@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: MIT
+# Finds the libraries, and names all missing ones at once. klock-platforms(7) lists their packages.
+find_package(PkgConfig REQUIRED)
+find_package(Threads REQUIRED)
+
+set(missing)
+foreach(name CLI11 nlohmann_json tomlplusplus)
+  find_package(${name} QUIET)
+  if(NOT ${name}_FOUND)
+    list(APPEND missing ${name})
+  endif()
+endforeach()
+foreach(module hiredis libmd libpq>=14 libutf8proc openssl>=3)
+  string(REGEX MATCH "^[^>]+" name ${module})
+  pkg_check_modules(${name} QUIET IMPORTED_TARGET ${module})
+  if(NOT ${name}_FOUND)
+    list(APPEND missing ${module})
+  endif()
+endforeach()
+if(missing)
+  list(JOIN missing ", " missing)
+  message(FATAL_ERROR "missing libraries: ${missing}; install their development packages (see man/klock-platforms.7.md)")
+endif()

@@ -77,7 +77,7 @@ _klock_names() {
     printf -v name %q "$name"
     # Within quotes a backslash would stay.
     [[ $1 == [\"\']* && $name == *\\* ]] || COMPREPLY+=("$name")
-  done < <("$klock_command" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
+  done < <(for name in list jobs; do "$klock_command" "${klock_globals[@]}" "$name" --names --store-timeout 1s || break; done 2>/dev/null | sort -u)
 }
 
 # readline splits words at ':', '=' and '@' and replaces only the last piece: leave out the text before it.

@@ -92,6 +92,7 @@ function __klock_names
         end
     end
     $tokens[1] $globals list --names --store-timeout 1s 2>/dev/null
+    and $tokens[1] $globals jobs --names --store-timeout 1s 2>/dev/null
 end
 
 # Registers one line of the table with fish, and saves what __klock_parse needs.

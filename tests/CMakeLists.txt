@@ -17,6 +17,7 @@ set(test_environment
     "KLOCK_NODE_MODULES=${PROJECT_SOURCE_DIR}/build/node/node_modules"
     "PYTHONPYCACHEPREFIX=${PROJECT_SOURCE_DIR}/build/python"
     "PYTHONDONTWRITEBYTECODE="  # or that cache stays empty, and each start compiles Python's own library
+    "PYTHONHASHSEED=0"  # The quick and the deep run of a file must find its cases in the same order.
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1"
     "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
 set(cpp_test_timeout 120)
@@ -56,7 +57,7 @@ function(klock_test name)
     list(APPEND labels deep)
   endif()
   if(test_DEEP OR KLOCK_SANITIZE)
-    set(timeout 1800)
+    set(timeout 3600)
   endif()
   list(PREPEND test_ENVIRONMENT ${test_environment})
   add_test(NAME ${name} COMMAND ${test_COMMAND} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
@@ -86,19 +87,28 @@ endfunction()
 
 # These keep all processors busy, and need them.
 set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
-# These allow a process or a thread a tenth of a second to react, which it does not get beside other tests.
-set(deadlines Deadline.StopsWithTermFirstAndIsDeadBeforeIt:Deadline.AWillingCommandGoesAtTheFirstWord:RenewerTest.*:WaitLoop.*)
-klock_cpp_tests(klock_unit_tests unit *-${races}:${deadlines})
-klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
-klock_test(unit.deadlines ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${deadlines})
+# These allow a process a tenth of a second to react, which it does not get beside other tests.
+set(deadlines Deadline.StopsWithTermFirstAndIsDeadBeforeIt:Deadline.AWillingCommandGoesAtTheFirstWord)
+# These need every shell, or try a great many inputs.
+set(products ShellQuote.*:SplitWords.SurvivesAnything:RedactUrl.KeepsTheSecretInEvery*)
+klock_cpp_tests(klock_unit_tests unit *-${races}:${deadlines}:${products})
+klock_test(unit.products DEEP COST 20 COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${products})
+klock_test(unit.races DEEP ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
+klock_test(unit.deadlines DEEP ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${deadlines})
 if(NOT KLOCK_SANITIZE STREQUAL "thread")
   add_subdirectory(unit/store/rules/simulation)
 endif()
 
-klock_cpp_tests(klock_conformance conformance *-*/Cluster:*/Postgres)
-# In one process, where they share their servers.
-klock_test(conformance.Cluster COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/Cluster)
-klock_test(conformance.Postgres COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/Postgres)
+set(redis_setups Cluster RedisSocket Redlock Sentinel Tls)
+list(JOIN redis_setups ":*/" on_setups)
+klock_cpp_tests(klock_conformance conformance *-*/Postgres:*/${on_setups})
+foreach(setup IN LISTS redis_setups)
+  klock_test(conformance.${setup} DEEP COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/${setup})
+endforeach()
+# These run in one process, where they share their server. Each member of a crowd costs that server a process.
+set(crowds *Threads*/Postgres:*ExcludeEachOther/Postgres)
+klock_test(conformance.Postgres COST 100 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/Postgres-${crowds})
+klock_test(conformance.Postgres_crowds DEEP COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=${crowds})
 
 set(pytest ${KLOCK_PYTHON} -m pytest -q --tb=short -p no:cacheprovider -p klock_no_skips)
 add_subdirectory(e2e)
@@ -111,6 +121,7 @@ endif()
 
 add_subdirectory(house)
 add_subdirectory(fault)
+add_subdirectory(package)
 klock_test(model.handover DEEP COST 200 COMMAND ${KLOCK_PYTHON} model/check.py)
 # It builds the release preset if that is not there, and makes a Debian root once.
 klock_test(package.debian DEEP COST 200 COMMAND ${KLOCK_PYTHON} package/check.py)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
 
-#include "app/sandbox_warning.hpp"
-#include "app/sudo_warning.hpp"
+#include "app/settings/sandbox_warning.hpp"
+#include "app/settings/sudo_warning.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
 #include "store/open.hpp"
@@ -30,7 +30,8 @@ void tell_once(const Messenger& say, const std::string& text) {
 // events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say) {
-  auto store = open_store(url, settings.prefix.value);
+  auto store = open_store(url, settings.prefix.value,
+                          [say](const Error& warning) { say.tell(about({}, warning, {})); });
   if (const auto gap = say.verbose() ? exclusion_gap(url) : std::nullopt)
     say.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;

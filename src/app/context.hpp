@@ -3,7 +3,7 @@
 // and warnings to the user.
 #pragma once
 
-#include "app/settings_list.hpp"
+#include "app/settings/settings_list.hpp"
 #include "config/settings.hpp"
 #include "holder/hold_environment.hpp"
 #include "lease/lock_store.hpp"

@@ -35,6 +35,9 @@ struct RunRequest : LockRequest {
   std::optional<std::string> shell_command;  // -c: a command line for the shell, in place of `command`
   bool latest = false;                       // --latest or --replace
   bool replace = false;
+  std::optional<Duration> expect = {};  // see JobRef
+  bool dry_run = false;
+  bool json = false;  // for the report of --dry-run
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.
@@ -88,6 +91,20 @@ struct StatsRequest {
   bool json = false;
   bool prometheus = false;
   std::optional<Duration> expect = {};
+};
+
+struct JobsRequest {
+  RawValues flags;
+  enum class What { table, json, prometheus, names, check, forget } what = What::table;
+  std::vector<std::string> patterns;  // empty: all jobs; for `forget`, one name
+};
+
+// `klock pause`, and `klock resume` without `time`.
+struct PauseRequest {
+  RawValues flags;
+  std::string name;
+  std::optional<std::string> key;
+  Duration time{};
 };
 
 // `klock watch`: a live screen, or with `once` a single snapshot of it.

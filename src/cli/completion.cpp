@@ -83,8 +83,8 @@ std::string rivals_of(const Option& option) {
 }
 
 std::string where_offered(const Option& option, const OptionUse& use) {
-  if (!option.offered_in.empty()) return join(items_of(option.offered_in), " ");
   if (use_in(*find_syntax({}), option) != &use) return join(items_of(use.subcommands), " ");
+  if (!option.offered_in.empty()) return join(items_of(option.offered_in), " ");
   std::string everywhere(k_before_subcommand);
   for (const Syntax& syntax : subcommands()) everywhere.append(" ").append(syntax.command);
   return everywhere;

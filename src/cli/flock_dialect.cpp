@@ -109,6 +109,15 @@ Result<FlockRequest> flock_request(const ParsedWords& words) {
   for (const GivenOption& given : words.options) KLOCK_CHECK(take_flock_option(given, request));
   if (is_given(words, "nonblocking") || is_given(words, "nb")) request.wait = Duration::zero();
   KLOCK_CHECK(take_flock_operands(words, request));
+  KLOCK_TRY(expect, duration_of(words, "expect"));
+  request.expect = expect;
+  if (expect && request.command.empty() && !request.shell_command)
+    return usage_error("--expect needs a command, whose status tells of the success");
+  request.dry_run = is_given(words, "dry-run");
+  request.json = is_given(words, "json");
+  if (request.dry_run && request.unlock) return usage_error("--dry-run does not go with --unlock");
+  if (request.dry_run && request.command.empty() && !request.shell_command)
+    return usage_error("--dry-run needs a command, as a script would go on without the lock");
   return request;
 }
 

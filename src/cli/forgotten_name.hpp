@@ -16,10 +16,8 @@ bool is_wrapper(std::string_view name);
 // The message for a lock name that is probably the start of the command, such as "sudo".
 std::string no_name_given(const std::string& name);
 
-// Guesses whether the first operand of `klock run` is a program rather than a lock name; `words` must have
-// that operand. A suspect operand is a usage error if no `--` ended the options, gets a warning if it came
-// after the `--`, and is accepted if a `--` follows it. The rule is in klock-syntax(7), "A forgotten name".
-// Also warns of a name that is a stray word, or an unexpanded variable.
+// Refuses the names that klock-syntax(7) lists under "A forgotten name", unless a `--` has ended the options.
+// Precondition: `words` has an operand. Errors: usage.
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

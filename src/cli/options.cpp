@@ -39,6 +39,8 @@ constexpr Option k_options[] = {
     {.letter = 'c', .value = a_shell_command("STRING"), .trait = Trait::is_the_command,
      .uses = {{"run", Heading::command, 1, "run STRING with $SHELL -c, else /bin/sh -c",
                "run this with the shell"}}},
+    {.name = "dry-run",
+     .uses = {{"run, flock", Heading::command, 9, "only show what would happen"}}},
 
     // The options of flock(1). Here -n, -w and -E are not settings, because a configuration file must not
     // change what a flock invocation means.
@@ -70,7 +72,8 @@ constexpr Option k_options[] = {
      .uses = {{"acquire", Heading::lease, 5, "do not renew the lease in the background"}}},
     {.name = "for", .value = a_duration(),
      .uses = {{"acquire", Heading::lease, 6, "hold it for D without renewal, for maintenance",
-               "hold it this long, for maintenance"}}},
+               "hold it this long, for maintenance"},
+              {"pause", Heading::lock, 1, "pause it for D", "pause it for this long"}}},
     {.name = "shell", .value = a_choice("sh, fish", {}, "shell"),
      .uses = {{"acquire", Heading::output, 3, "output syntax (default sh: also bash, zsh, ksh)"}}},
 
@@ -87,7 +90,7 @@ constexpr Option k_options[] = {
      .uses = {{"list", Heading::listing, 1, "only locks held for at least D",
                "only locks held for at least this long"}}},
     {.name = "names",
-     .uses = {{"list", Heading::listing, 2, "only the names, one per line"}}},
+     .uses = {{"list, jobs", Heading::listing, 2, "only the names, one per line"}}},
 
     {.name = "interval", .value = a_duration(),
      .uses = {{"watch", Heading::output, 1, "refresh every D (default 1s, at least 100ms)",
@@ -118,18 +121,25 @@ constexpr Option k_options[] = {
      .uses = {{"log", Heading::output, 3, "a chart of who held and who waited when"}}},
 
     {.name = "prometheus", .one_of = "format",
-     .uses = {{"stats", Heading::output, 1, "the text format of Prometheus"}}},
+     .uses = {{"stats, jobs", Heading::output, 1, "the text format of Prometheus"}}},
     {.name = "expect", .value = a_duration(), .one_of = "format",
-     .uses = {{"stats", Heading::output, 2, "report groups without a success in this time"}}},
+     .uses = {{"stats", Heading::output, 2, "report groups without a success in this time"},
+              {"run, flock", Heading::reporting, 5, "the job is late after D without a success",
+               "the job is late after this long without a success"}}},
+    {.name = "check", .one_of = "format",
+     .uses = {{"jobs", Heading::output, 2, "report only the late jobs, with status 1"}}},
+    {.name = "forget", .one_of = "format",
+     .uses = {{"jobs", Heading::removing, 1, "remove the record of the named job"}}},
     {.name = "sql", .one_of = "format",
      .uses = {{"doctor", Heading::output, 1, "print the SQL that prepares a PostgreSQL database"}}},
 
     {.name = "key", .value = a_text("KEY", "key"),
-     .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once",
+     .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once, pause, resume",
      .uses = {{k_with_a_store, Heading::store, 3, "exactly KEY in the store, not prefix and NAME",
                "use exactly this key in the store"}}},
-    {.name = "json", .one_of = "format", .offered_in = "status, list, log, stats, once, doctor",
-     .uses = {{k_everywhere, Heading::general, 3, "JSON output (status, list, log, stats and others)",
+    {.name = "json", .one_of = "format", .offered_in = "status, list, log, stats, jobs, once, doctor",
+     .uses = {{"run, flock", Heading::general, 3, "print JSON, with --dry-run"},
+              {k_everywhere, Heading::general, 3, "JSON output (status, list, log, stats and others)",
                "print JSON"}}},
     {.name = "help", .letter = 'h', .trait = Trait::ends_line,
      .uses = {{k_everywhere, Heading::general, 4, "show this help", "print a summary of the options"}}},

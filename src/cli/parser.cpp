@@ -3,7 +3,6 @@
 
 #include "cli/app.hpp"
 #include "cli/given.hpp"
-#include "cli/option_warnings.hpp"
 #include "cli/requests.hpp"
 #include "cli/unknown_word.hpp"
 #include "cli/version.hpp"
@@ -71,6 +70,22 @@ int help(CommandLine words) {
   return syntax ? print_text(help_text(**syntax)) : usage_failure(syntax.error(), top_level, {});
 }
 
+// The last value wins, as with any option. These options decide what runs, and under which lock.
+void warn_of_dropped_values(const ParsedWords& words) {
+  if (is_given(words, "quiet")) return;
+  for (const GivenOption* last :
+       {find_given(words, "once"), find_given(words, "unless"), find_given(words, "key"),
+        find_given(words, "config"), find_given(words, {}, 'c')}) {
+    const auto is_dropped = [&](const GivenOption& given) {
+      return given.option->name == last->option->name && given.option->letter == last->option->letter &&
+             given.value != last->value;
+    };
+    if (last != nullptr && std::ranges::any_of(words.options, is_dropped))
+      Messenger(0).tell("warning: " + last->written() +
+                        " is given more than once; only its last value counts");
+  }
+}
+
 int parse_and_run(const CommandLine args) {
   const Syntax& top_level = *find_syntax({});
   Result<ParsedWords> before = parse_words(top_level, args);
@@ -89,7 +104,7 @@ int parse_and_run(const CommandLine args) {
   if (after->asks_about_klock()) return print_help_or_version(*after);
   // Options after the subcommand come later in the list, so they win.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
-  warn_of_options(*after);
+  warn_of_dropped_values(*after);
   const Result<int> status = (*syntax)->perform(*after);
   return status ? *status : usage_failure(status.error(), **syntax, args);
 }

@@ -6,14 +6,9 @@
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
 #include "config/values/moment.hpp"
-#include "config/values/stray_character.hpp"
 #include "config/values/value_forms.hpp"
-#include "output/message.hpp"
 #include "output/shell_quote.hpp"
-#include "util/text/number.hpp"
 #include "util/text/wall_time.hpp"
-
-#include <fnmatch.h>
 
 #include <algorithm>
 #include <cctype>
@@ -74,49 +69,12 @@ Result<std::string> pattern_of(const ParsedWords& words, const std::string& what
   if (words.operands.size() > 1)
     return usage_error(std::string(words.syntax->command) + " takes one " + what +
                        "; quote it, or the shell expands it");
-  if (words.operands.empty()) return std::string();
-  if (const std::string stray = stray_character(words.operands.front());
-      !stray.empty() && !is_given(words, "quiet"))
-    Messenger(0).tell("warning: the pattern " + stray + ", which it has to match");
-  return words.operands.front();
+  return words.operands.empty() ? std::string() : words.operands.front();
 }
 
 Status refuse_key(const ParsedWords& words) {
   if (!is_given(words, "key")) return {};
   return usage_error("--key names a single lock: use 'klock status --key KEY NAME'");
-}
-
-// Whether the time `text`, which means `moment_ms`, may well have been meant otherwise.
-bool is_doubtful(const std::string& text, std::int64_t moment_ms, const ParsedWords& words,
-                 const LogRequest& request) {
-  constexpr std::int64_t k_day_ms = 86'400'000;
-  const auto is_time_of_day = [](const std::string& one) {
-    return one.size() <= 8 && (one.find(':') != one.npos || (one.size() == 4 && one.starts_with('0')));
-  };
-  const std::string since = value_of(words, "since").value_or("");
-  // The user may think of the day of --since.
-  if (is_time_of_day(text))
-    return since.size() >= 8 && has_item("20, ye", since.substr(0, 2)) && request.since_ms > 0 &&
-           moment_ms > request.since_ms + k_day_ms;
-  // A day without a year may be meant in the coming days, and eight digits as a date.
-  const bool lacks_year =
-      fnmatch("[A-Za-z][a-z][a-z] [ 0-9]*", text.c_str(), 0) == 0 && text.find('-') == text.npos;
-  if ((lacks_year && moment_ms < wall_ms() - 300 * k_day_ms) ||
-      (text.size() == 8 && to_number<unsigned>(text) && !text.starts_with("20") && !text.ends_with("00")))
-    return true;
-  // An hour on its own is read as seconds.
-  const bool has_both = is_given(words, "since") && is_given(words, "until");
-  if (has_both && text != "0" && to_number<unsigned>(text).value_or(99) <= 24) return true;
-  // Six digits may be a date without its century, or a time with seconds.
-  if (text.size() == 6 && text[0] != '0' && to_number<unsigned>(text).value_or(0) % 3600 != 0) return true;
-  // Three digits may be a quarter of an hour in the morning.
-  if (to_number<unsigned>(text) && has_item("15, 30, 45", text.substr(1))) return true;
-  if (text.size() != 4 || text.find_first_not_of("0123456789.") != text.npos) return false;
-  if (text[0] == '0' || text[2] > '5') return false;
-  if (text[1] == '.') return true;
-  const bool is_round = text == "1000" || leading_number<int>(text) % 60 == 0;
-  return text < "24" &&
-         (!is_round || is_time_of_day(since) || is_time_of_day(value_of(words, "until").value_or("")));
 }
 
 Status add_period(const ParsedWords& words, LogRequest& request) {
@@ -130,27 +88,11 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
     // Catch `--since 2026-12-23 22:00` without quotes: the time of day would become the lock's NAME, and the
     // log would seem to be empty.
     if (const std::string both = *text + " " + request.pattern; parse_moment(both, now)) {
-      const std::string advice = "put date and time in quotes: --" + name + " '" + both + "'";
       // In `--since 2 hours` the last word may really be the name of a lock.
       const bool is_word = std::isalpha(static_cast<unsigned char>(request.pattern[0])) != 0;
-      if (!is_word || request.pattern == "UTC") return usage_error(advice);
-      if (request.pattern.size() > 1)
-        Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; if it is not, " + advice);
-    } else if (name == "since" && request.pattern.find(':') != std::string::npos &&
-               parse_moment(request.pattern, now)) {
-      Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; the end of a range needs --until");
+      if (!is_word || request.pattern == "UTC")
+        return usage_error("put date and time in quotes: --" + name + " '" + both + "'");
     }
-    if (const std::string both = request.pattern + " " + *text;
-        has_item("yesterday, today", request.pattern) && parse_moment(both, now))
-      Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; if it is not, write --" + name +
-                         " '" + both + "'");
-    if (looks_like_a_range(*text))
-      Messenger(0).usage(
-          "'" + *text +
-          "' is taken as a time and its offset from UTC; for a range, give --since and --until");
-    if (is_doubtful(*text, moment->first_ms, words, request))
-      Messenger(0).usage("--" + name + " " + *text + " is taken as " + local_time(moment->first_ms) +
-                         "; for another time, write 'YYYY-MM-DD HH:MM'");
     if (name == "since")
       request.since_ms = std::max<std::int64_t>(moment->first_ms, 0);
     else
@@ -159,6 +101,16 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
   if (!is_given(words, "since") || request.since_ms < request.until_ms) return {};
   return usage_error("--until (" + local_time(request.until_ms) + ") must be later than --since (" +
                      local_time(request.since_ms) + ")");
+}
+
+Status add_job(const ParsedWords& words, RunRequest& request) {
+  request.command = words.command;
+  request.shell_command = value_of(words, {}, 'c');
+  KLOCK_TRY(expect, duration_of(words, "expect"));
+  request.expect = expect;
+  request.dry_run = is_given(words, "dry-run");
+  request.json = is_given(words, "json");
+  return check_command(request);
 }
 
 }  // namespace
@@ -174,9 +126,7 @@ Result<RunRequest> run_request(const ParsedWords& words) {
   KLOCK_CHECK(add_once(words, request));
   for (const GivenOption& given : words.options)
     if (given.option->name == "also") request.also.push_back(given.value);
-  request.command = words.command;
-  request.shell_command = value_of(words, {}, 'c');
-  KLOCK_CHECK(check_command(request));
+  KLOCK_CHECK(add_job(words, request));
   return request;
 }
 
@@ -255,6 +205,35 @@ Result<LogRequest> log_request(const ParsedWords& words) {
   request.timeline = is_given(words, "timeline");
   if (request.timeline && (request.follow || request.json))
     return usage_error("--timeline cannot be used with --follow or --json");
+  return request;
+}
+
+Result<JobsRequest> jobs_request(const ParsedWords& words) {
+  using What = JobsRequest::What;
+  if (is_given(words, "key")) return usage_error("--key does not apply to jobs");
+  JobsRequest request{flags_of(words), What::table, words.operands};
+  const char* chosen = nullptr;
+  for (const auto& [option, what] : {std::pair("json", What::json),
+                                     {"prometheus", What::prometheus},
+                                     {"names", What::names},
+                                     {"check", What::check},
+                                     {"forget", What::forget}}) {
+    if (!is_given(words, option)) continue;
+    if (chosen != nullptr) KLOCK_CHECK(check_not_both(words, chosen, option));
+    chosen = option;
+    request.what = what;
+  }
+  if (request.what == What::forget && request.patterns.size() != 1)
+    return usage_error("--forget takes exactly one NAME");
+  if (std::ranges::count(request.patterns, "") > 0) return usage_error("a name or pattern is empty");
+  return request;
+}
+
+Result<PauseRequest> pause_request(const ParsedWords& words) {
+  KLOCK_TRY(request, request_for_a_lock<PauseRequest>(words));
+  KLOCK_TRY(time, duration_of(words, "for"));
+  request.time = time.value_or(Duration::zero());
+  if (request.time <= Duration::zero()) return usage_error("pause needs a time above 0, as in --for 12h");
   return request;
 }
 

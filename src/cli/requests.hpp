@@ -22,6 +22,8 @@ Result<AcquireRequest> acquire_request(const ParsedWords& words);
 Result<HoldingRequest> holding_request(const ParsedWords& words);
 Result<WaitRequest> wait_request(const ParsedWords& words);
 Result<LogRequest> log_request(const ParsedWords& words);
+Result<JobsRequest> jobs_request(const ParsedWords& words);
+Result<PauseRequest> pause_request(const ParsedWords& words);
 Result<StatsRequest> stats_request(const ParsedWords& words);
 Result<DoctorRequest> doctor_request(const ParsedWords& words);
 Result<std::string> completion_request(const ParsedWords& words);  // returns the text to print

@@ -2,6 +2,7 @@
 #include "cli/subcommands.hpp"
 
 #include "app/nesting/inherited_store.hpp"
+#include "cli/given.hpp"
 #include "cli/requests.hpp"
 #include "config/values/value_forms.hpp"
 #include "output/message.hpp"
@@ -180,13 +181,39 @@ constexpr std::string_view k_log_notes =
     R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line per
 event, oldest first; with --json one JSON object per line. Events: waiting,
 acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
-forced, lost, expired, degraded, reconnected, stop_requested. The log has a
-size limit: old events are dropped.
+forced, lost, expired, degraded, reconnected, stop_requested, paused,
+resumed. The log has a size limit: old events are dropped.
 TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
 '2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).
 
 Exit status:
   0         done, also when there is nothing to show
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_jobs_notes =
+    R"(A job is a name under which run, or flock with a command, has run. Its state
+is paused, late (see run --expect), running, failed or ok. RECENT has the last
+results, the newest on the right: + is a success, and x a failure.
+
+Exit status:
+  0         done, also when there is nothing to show
+  1         with --check: a job is late, or none has an expectation;
+            with --forget: there is no such job
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_pause_notes =
+    R"(During a pause, run, acquire and flock give up as for a busy lock. The present
+holder goes on; force-release stops it.
+
+Exit status:
+  0         done
+  1         resume: the job was not paused
   64        usage
   69        store unreachable
   77, 78    store refused us, configuration wrong
@@ -333,6 +360,29 @@ constexpr Syntax k_subcommands[] = {
      .notes = k_log_notes,
      .operands = {a_lock()},
      .perform = perform<log_request, log>},
+    {.command = "jobs",
+     .usage = "[OPTIONS] [PATTERN...]",
+     .summary = "show the last runs of every job, from all hosts",
+     .examples = "  klock jobs                              which jobs ran, and which failed\n"
+                 "  klock jobs --check                      fail if a job is late\n",
+     .notes = k_jobs_notes,
+     .operands = {a_lock()},
+     .operand_repeats = true,
+     .perform = perform<jobs_request, jobs>},
+    {.command = "pause",
+     .usage = "[OPTIONS] --for D NAME",
+     .summary = "keep a job from starting for a while",
+     .examples = "  klock pause mailing --for 12h           not tonight\n",
+     .notes = k_pause_notes,
+     .operands = {a_lock()},
+     .perform = perform<pause_request, pause_job>},
+    {.command = "resume",
+     .usage = "[OPTIONS] NAME",
+     .summary = "end the pause of a job",
+     .examples = "  klock resume mailing                    let the job start again\n",
+     .notes = k_pause_notes,
+     .operands = {a_lock()},
+     .perform = perform<request_for_a_lock<PauseRequest>, resume_job>},
     {.command = "stats",
      .usage = "[OPTIONS] [GROUP]",
      .summary = "show how locks are used, with advice",

@@ -61,8 +61,7 @@ class Splitter {
     if (has_command()) {
       if (split_.operands.empty() && at_ < words_.size()) {
         split_.operands.push_back(words_[at_++]);
-        split_.name_after_double_dash = at_ == words_.size() || words_[at_] != "--";
-        if (!split_.name_after_double_dash) ++at_;
+        if (at_ < words_.size() && words_[at_] == "--") ++at_;
       }
       take_command();
       return;
@@ -84,7 +83,6 @@ class Splitter {
     if (!parsed.unknown.empty()) return unknown(parsed.unknown);
     if (parsed.took_next) ++at_;
     for (GivenOption& given : parsed.options) split_.options.push_back(std::move(given));
-    split_.has_option_after_operand = !split_.operands.empty();
     done_ = split_.asks_about_klock();
     return {};
   }

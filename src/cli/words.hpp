@@ -17,16 +17,9 @@ struct ParsedWords {
   std::vector<GivenOption> options;   // in the order given
   std::vector<std::string> operands;  // empty for klock itself and for `flock`; at most NAME for `run`
   std::vector<std::string> command;   // the command as typed; for `klock flock`, all words after the options
-  bool name_after_double_dash = false;  // NAME came after a `--`, and no second `--` follows NAME
   // How many words were parsed. With Words::subcommand this is the index of the subcommand's name.
   std::size_t used = 0;
   bool has_double_dash = false;  // a `--` ended the options
-  bool has_option_after_operand = false;
-
-  // Whether the command is like `WORD -- ./job.sh`, so that WORD was probably not meant as the program.
-  bool has_word_before_double_dash() const {
-    return !has_double_dash && command.size() > 2 && command[1] == "--";
-  }
 
   // Whether parsing has stopped at --help or --version.
   bool asks_about_klock() const {

@@ -7,11 +7,11 @@
 #   "-- With log.lua alone"  base.lua, open.lua and log.lua are put in front of the file.
 #   anything else            All files of `library` are put in front. The file becomes the body of a function, whose result
 #                            is returned through with_notes() of holds.lua.
-# In the last case a fast path short_NAME.lua, if there is one, comes right after base.lua. It either returns the script's
+# In the last case a fast path short_NAME.lua, if there is one, comes right after keys.lua. It either returns the script's
 # reply, or uses `break` to go on to NAME.lua. In a fast path the line "--include wake" is replaced by wake.lua, and
 # "--include open" by open.lua.
 function(klock_embed_scripts directory output)
-  set(library base open log common wake queue holds restore)
+  set(library base keys open log common wake queue holds restore)
   foreach(name IN LISTS library)
     file(READ ${directory}/${name}.lua ${name})
   endforeach()
@@ -35,7 +35,7 @@ function(klock_embed_scripts directory output)
         string(REPLACE "--include wake" "${wake}" short "${short}")
         string(REPLACE "--include open" "${open}" short "${short}")
       endif()
-      set(whole "${base}repeat\n${short}until true\n${open}${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
+      set(whole "${base}${keys}repeat\n${short}until true\n${open}${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
     endif()
     string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
     string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")

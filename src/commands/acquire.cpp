@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: MIT
 // `klock acquire`: takes a lock for the calling shell, and prints the shell code that exports its token.
 #include "app/acquire/fallback.hpp"
+#include "app/acquire/make_claim.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
-#include "app/lookup/resolve_name.hpp"
-#include "app/lookup/similar_locks.hpp"
-#include "app/make_claim.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
@@ -15,24 +13,20 @@
 #include "app/script/init_trap.hpp"
 #include "app/script/owner_check.hpp"
 #include "app/script/script_keeper.hpp"
-#include "app/script/script_text.hpp"
 #include "app/script/stdout_consumer.hpp"
-#include "app/wait_progress.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/wait_progress.hpp"
+#include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/human_time.hpp"
 #include "output/stdout.hpp"
-#include "proc/process_kind.hpp"
-#include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 #include "util/fatal.hpp"
 #include "util/interrupt_set.hpp"
 #include "util/text/wall_time.hpp"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -80,7 +74,6 @@ class ShellAcquisition {
         return Unexpected(std::move(told).error());
       }
       tell_person(*lease);
-      if (request_.maintenance && !request_.key) warn_of_other_key(claim_.lock, context());
       return ExitResult{k_exit_ok};
     }
     return hand_over(*lease);
@@ -190,6 +183,7 @@ class ShellAcquisition {
     }
     KLOCK_CHECK(tell_shell(lease));
     KLOCK_CHECK(keeper->confirm());
+    explain("the hold ends with process " + std::to_string(shell_.pid()) + " (" + claim_.who.program + ")");
     tell_person(lease);
     return ExitResult{k_exit_ok};
   }
@@ -301,43 +295,6 @@ Result<ProcessHandle> find_shell(const AcquireRequest& request) {
   return shell || is_kept(request) ? std::move(shell) : ProcessHandle::open(getpid());
 }
 
-mode_t mode_of_output() {
-  struct stat info {};
-  return fstat(STDOUT_FILENO, &info) == 0 ? info.st_mode : 0;
-}
-
-// A shell that evaluates our output tests whether the owner lives. Without such a shell we have to warn.
-void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandle& owner,
-                               const Context& context) {
-  if (!is_kept(request) || request.pid) return;
-  const mode_t output = mode_of_output();
-  const bool is_piped = S_ISFIFO(output) || S_ISSOCK(output);  // ksh uses a socket for a pipe
-  if (!is_our_proc() && !is_piped)
-    context.say.tell(about(
-        request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
-        {}, "name the shell with --pid $$"));
-  const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
-  if (!shell) return;
-  const ScriptText script(*shell);
-  if (!is_shell(*shell) && !(script.only_passes_on_arguments() && shares_our_output(*shell))) return;
-  if (script.ends_with_evaluated_acquire() || script.only_retries_acquire() ||
-      script.only_passes_on_arguments() ||
-      ((shares_our_output(*shell) || S_ISREG(output)) && script.ends_with_acquire()) ||
-      (!is_piped && !shares_our_output(*shell) && only_acquires(*shell)))
-    context.say.tell(about(request.name,
-                           "warning: the hold ends at once, with the shell that has called klock", {},
-                           "name its owner with --pid, or use klock run"));
-  else if (script.is_idle_subshell())
-    context.say.tell(about(request.name,
-                           "warning: the hold ends at once, with the subshell that has called klock", {},
-                           "acquire outside of the pipeline or the parentheses, or add --pid $$"));
-  else if (script.ends_in_forking_setsid())
-    context.say.tell(about(
-        request.name,
-        "warning: the hold ends at this script's exec setsid, which puts the program into the background", {},
-        "write setsid -w"));
-}
-
 ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto fail = [&](const Error& error) {
     return ExitResult{report_failure(request.flags, request.name, error)};
@@ -349,13 +306,8 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
-  warn_of_other_lock_meant(request, request.maintenance.has_value(), *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
-  if (end && end->status == k_exit_ok) {
-    warn_of_short_lived_owner(request, *shell, *context);
-    if (request.maintenance && request.items.empty()) warn_of_several_names(request, *context);
-  }
   if (end) return *end;
   return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // `klock doctor`: checks whether locks are safe with this store, these settings and this system.
+#include "app/acquire/lease_advice.hpp"
 #include "app/context.hpp"
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
@@ -47,10 +48,7 @@ std::string ttl_remedy(const Settings& settings, Duration outage) {
 // Adds a finding with the longest outage that a job survives, and warns if a failover takes longer.
 void judge_outages(const Settings& settings, std::vector<Finding>& findings) {
   const Duration kill_after = kill_after_within_lease(settings);
-  const Duration exact = survivable_outage(settings.ttl.value, kill_after);
-  const Duration survived = exact < std::chrono::seconds(1)
-                                ? Duration(std::chrono::floor<std::chrono::milliseconds>(exact))
-                                : Duration(std::chrono::floor<std::chrono::seconds>(exact));
+  const Duration survived = survived_outage(settings);
   for (Finding& finding : findings) {
     if (!finding.failover || *finding.failover <= survived) continue;
     finding.severity = Severity::warning;
@@ -111,6 +109,9 @@ int doctor(const DoctorRequest& request) {
   }
   auto findings = context->store->diagnostics().examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
+  if (context->store->capabilities().host_only)
+    findings->insert(findings->begin(),
+                     {Severity::ok, "store", context->store->describe() + ", this host only"});
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: MIT
 // `klock flock`: a replacement for flock(1) that also takes a lock in the store, to exclude other hosts.
 #include "app/acquire/fallback.hpp"
+#include "app/acquire/make_claim.hpp"
 #include "app/acquire/overdue.hpp"
+#include "app/dry_run/dry_run.hpp"
 #include "app/flock/flock_command.hpp"
 #include "app/flock/flock_keeper.hpp"
-#include "app/make_claim.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
-#include "app/wait_progress.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/wait_progress.hpp"
+#include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
 #include "flock/file_tags.hpp"
 #include "holder/identity.hpp"
-#include "proc/mounts.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "util/backoff.hpp"
 #include "util/exit_status.hpp"
-#include "util/files/same_inode.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 
@@ -59,15 +59,6 @@ int unlock_file(const FlockRequest& request, const FlockFile& file) {
   return become_command(request);
 }
 
-// Whether process 1 has brought the descriptor from another mount namespace.
-bool is_from_outside_container(const FlockFile& file) {
-  struct stat ours {};
-  struct stat first {};
-  return is_our_proc() && fstat(file.fd(), &ours) == 0 && S_ISREG(ours.st_mode) &&
-         stat(in_proc(1, "fd/" + std::to_string(file.fd())).c_str(), &first) == 0 &&
-         is_same_inode(ours, first) && !mount_of(file.proc_path());
-}
-
 class Flock {
  public:
   Flock(const FlockRequest& request, const Context& context, FlockFile& file)
@@ -91,10 +82,6 @@ class Flock {
     if (front == 1 && context_.store->capabilities().leases)
       return failure(ErrorKind::usage, "klock is process 1 here, so its keeper would end with it",
                      "use klock flock FILE COMMAND, or lock the descriptor outside of the container");
-    if (context_.store->capabilities().leases && is_from_outside_container(file_))
-      context_.say.tell(about(
-          request_.name, "warning: the hold ends with this container, but the descriptor comes from outside",
-          context_.store->describe(), "lock the descriptor outside of the container"));
     shell_ = is_our_proc() ? facts_of(getppid()).value_or(ProcessFacts{})
                            : ProcessFacts{.pid = getppid(), .name = {}};
     while (is_wrapper(shell_) || is_klock(shell_) || shell_.name == k_guard_name)
@@ -128,13 +115,31 @@ class Flock {
 
   Result<ExitResult> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
+    std::string awaited;
     for (bool passes_queue = false;; sleep_until(BootClock::now() + k_time_to_yield, {})) {
+      if (!awaited.empty()) await_store(std::exchange(awaited, {}));
       FlockInvocation invocation(request_, context_, file_, signal, begun_);
       if (passes_queue) invocation.pass_queue();
       auto end = lock_once(invocation);
-      if (!invocation.was_deadlocked()) return end;
+      if (invocation.has_to_await_store()) awaited = invocation.name();
+      if (!invocation.was_deadlocked() && awaited.empty()) return end;
       passes_queue = invocation.passes_queue();
       sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
+    }
+  }
+
+  // Polls until the lock `name` is neither paused nor in cooldown. Attempts would fill the log.
+  void await_store(const std::string& name) const {
+    const Instant limit = request_.wait ? begun_ + *request_.wait : k_never;
+    const LockName lock{name, context_.settings.prefix.value + name};
+    for (Backoff pauses(k_time_to_yield, std::chrono::seconds(1)); BootClock::now() < limit;
+         sleep_until(std::min(limit, BootClock::now() + pauses.next()), {})) {
+      const auto state = context_.store->inspect(lock, store_deadline(context_.settings), {});
+      // An outage does not end a pause. A user who may not inspect has to ask by an attempt.
+      if (!state && is_transient(state.error().kind)) continue;
+      if (!state) sleep_until(std::min(limit, BootClock::now() + context_.settings.store_timeout.value), {});
+      if (!state || (state->pause ? !ready_ || request_.wait : state->occupancy != Occupancy::cooldown))
+        return;
     }
   }
 
@@ -159,6 +164,7 @@ class Flock {
   Result<Claim> claim_for_shell(const FlockInvocation& invocation) const {
     KLOCK_TRY(claim, make_claim(invocation.store_request(), context_));
     claim.reclaim = context_.settings.on_gone.value == OnGone::reclaim;
+    claim.min_hold = context_.settings.min_hold.value;
     claim.ancestors = ancestor_tokens();
     claim.passes_queue = invocation.passes_queue();
     claim.who = describe_self(shell_.name, {});
@@ -211,11 +217,11 @@ class Flock {
     if (!invocation.is_host_only() && !lock_of_descriptor(0, file_.fd()))
       return failure(ErrorKind::system, "the descriptor was unlocked while klock waited for the store",
                      "give each process a descriptor of its own");
-    invocation.warn_of_foreign_join(claim, lock.lease);
     fallback_->tell_fallback();
     fallback_->log_fallback();
     // The keeper could not say that the audit file is not writable.
     if (!context_.settings.audit_file.value.empty()) lock.hold->do_deferred_work();
+    if (claim.min_hold > Duration::zero()) static_cast<void>(lock.hold->set_command_started(true));
     invocation.on_acquired();
     if (!fallback_->is_locked()) return ExitResult{k_exit_ok};
     return Unexpected(invocation.become_keeper_of(fallback_->context(), lock, claim, shell_.pid, ready_));
@@ -235,6 +241,7 @@ class Flock {
 
 int flock_command(const FlockRequest& request) {
   signal(SIGCHLD, SIG_DFL);  // as flock(1) does, for the command too
+  if (request.dry_run) return dry_run(request);
   auto file = request.fd ? FlockFile::inherit(*request.fd) : FlockFile::open(request.name);
   if (!file) return report_failure(request.flags, request.name, file.error());
   if (request.unlock) return unlock_file(request, *file);

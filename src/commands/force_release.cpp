@@ -4,8 +4,9 @@
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
-#include "app/stop_wait.hpp"
+#include "app/stop/stop_wait.hpp"
 #include "commands/commands.hpp"
+#include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "util/exit_status.hpp"
 
@@ -89,7 +90,18 @@ class ForcedRelease {
       no("now held by somebody else, not by id " + *request_.id,
          request_.id->size() == state.holders.front().id.size() ? "" : "give the whole id, and nothing else");
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
+    if (!holders_.empty()) tell_who_is_next(state);
     return {};
+  }
+
+  void tell_who_is_next(const LockState& state) const {
+    if (state.waiters.empty() || state.pause) return;
+    const std::size_t others = state.waiters.size() - 1;
+    const std::string what = describe_process(state.waiters.front().who) + " waits, and will start next" +
+                             (others == 0 ? "" : ", before " + std::to_string(others) + " more");
+    const std::string hint = "to keep the job from starting, run 'klock pause " +
+                             shell_word(flock_path(lock_.name).value_or(request_.name)) + " --for 12h' first";
+    (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, what, store_.describe(), hint));
   }
 
   bool is_refused(const Holder& holder) {

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: MIT
 // `klock release`: ends a script's hold.
 #include "app/nesting/hold_advice.hpp"
-#include "app/nesting/hold_places.hpp"
 #include "app/nesting/script_hold.hpp"
 #include "app/script/release_notice.hpp"
 #include "app/script/script_keeper.hpp"
 #include "commands/commands.hpp"
 #include "holder/hold_label.hpp"
-#include "holder/identity.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "util/environment.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
@@ -19,8 +16,6 @@
 
 namespace klock {
 namespace {
-
-constexpr Duration k_time_for_other_holds = std::chrono::milliseconds(250);
 
 // Returns false if the keeper, or its guard, still has the hold label `id` after the time that it may need to
 // stop a step and to release.
@@ -81,23 +76,7 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   return true;
 }
 
-// A helper that has not evaluated the text of its own `acquire` has only the token of its caller.
-void warn_of_unevaluated_hold(const ScriptHold& held) {
-  if (variable_text("KLOCK_MODE") == "exclusive") return;
-  const std::vector<HoldPlace> places = known_places({held.token});
-  if (places.empty() || places.front().owner == 0 || places.front().owner == getppid()) return;
-  const auto state = held.context.store->inspect(held.lock, BootClock::now() + k_time_for_other_holds, {});
-  const auto is_of_our_shell = [](const Holder& one) {
-    return one.who.pid == getppid() && is_from_here(one.who);
-  };
-  if (state && std::ranges::any_of(state->holders, is_of_our_shell))
-    held.context.say.tell(
-        held.message("warning: this ends the hold of the script's caller, and not the script's own",
-                     "evaluate the text that klock acquire prints"));
-}
-
 Result<int> release_hold(const ScriptHold& held) {
-  warn_of_unevaluated_hold(held);
   if (held.token.fallback == Fallback::unlocked)
     for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
       await_keeper(keeper, held.token.token.id(), held);

@@ -3,7 +3,7 @@
 // steps.
 #include "app/run/run.hpp"
 
-#include "app/lookup/similar_locks.hpp"
+#include "app/dry_run/dry_run.hpp"
 #include "commands/commands.hpp"
 #include "journal/outcome_file.hpp"
 
@@ -17,7 +17,7 @@ void clear_outcome_if_killed(Run& run) {
   if (path.empty()) return;
   auto& on_klock_gone = run.plan.job.on_klock_gone;
   on_klock_gone = [earlier = EarlierOutcome(path), release = on_klock_gone](bool started, Instant deadline) {
-    earlier.clear();
+    earlier.clear(k_report_start);
     release(started, deadline);
   };
 }
@@ -66,12 +66,11 @@ int conclude_without_settings(const RunRequest& request, const Error& error) {
 }  // namespace
 
 int run(const RunRequest& request) {
+  if (request.dry_run) return dry_run(request);
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "run");
   if (!context) return conclude_without_settings(request, context.error());
-  warn_of_other_lock_meant(request, false, *context);
-  for (const std::string& name : request.also) warn_of_similar_lock(name, false, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
   context->settings_list.show();
   return conclude(outcome, context->say, context->settings.outcome_file.value);

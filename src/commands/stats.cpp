@@ -12,8 +12,6 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_life_of_unused_group = std::chrono::days(30);
-
 // Returns the current holds and waiters of the groups that match `pattern`. Returns nullopt after a warning
 // if the locks cannot be listed, as the other metrics are still useful.
 std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
@@ -38,9 +36,10 @@ void warn_of_unchecked_jobs(const Context& context, const std::string& pattern, 
                             std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period)
     context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
                            store, "give other jobs a common --group"));
-  if (period >= k_life_of_unused_group && context.store->capabilities().forgets_groups)
+  if (const auto life = context.store->capabilities().group_life; life && period >= *life)
     context.say.tell(about(pattern,
-                           "a job that has stopped running is forgotten after 30 days, and is not checked",
+                           "a job that has stopped running is forgotten after " +
+                               std::to_string(life->count()) + " days, and is not checked",
                            store, "expect a shorter time, or name each group without wildcards"));
 }
 
@@ -52,7 +51,9 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
             : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
   if (const std::string group = group_of(pattern, {}); group != pattern && !other)
     hint += "; without --group, this name counts in the group '" + group + "'";
-  if (period > k_life_of_unused_group) hint += "; a group that was not used for 30 days may be forgotten";
+  if (period > k_least_group_life)
+    hint += "; a group that was not used for " + std::to_string(k_least_group_life.count()) +
+            " days may be forgotten";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);

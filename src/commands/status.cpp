@@ -2,11 +2,11 @@
 // `klock status`: shows who holds the named locks, and who waits for them.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
+#include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
-#include "app/lookup/similar_locks.hpp"
-#include "app/slip_warnings.hpp"
 #include "commands/commands.hpp"
+#include "output/jobs/jobs.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -16,12 +16,12 @@
 namespace klock {
 namespace {
 
-Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request) {
+Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request,
+                                             std::optional<std::vector<LockState>>& listed) {
   if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
   std::vector<LockState> states;
   // Listing all locks costs more than listing one name, but less than listing many names one by one.
   const bool lists_once = request.names.size() > 8;
-  std::optional<std::vector<LockState>> listed;
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, store_deadline(context.settings), {}));
@@ -29,13 +29,10 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
       const Instant deadline = store_deadline(context.settings);
       KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
                                    : locks_listed_as(context, lock, deadline, Interrupt{}));
-      if (others.empty()) {
-        warn_of_slips_in_name(name, std::nullopt, context);
-        warn_of_slips_in_free_name(name, context);
-        warn_unless_surely_free(context, name);
-      } else {
+      if (others.empty())
+        warn_of_hidden_file(context, name);
+      else
         found = std::move(others);
-      }
     } else if (!request.key) {
       KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));
       if (file) found.push_back(*std::move(file));
@@ -45,6 +42,40 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
   return states;
 }
 
+// A free name is shown with its last run, and with the items of its pool that are held. A store that does not
+// tell these changes neither the answer nor the status.
+std::string text_of_free_lock(const Context& context, const StatusRequest& request, LockState state,
+                              const std::vector<LockState>& listed) {
+  const auto named = job_named(context, state.lock.as_typed(), request.key);
+  const auto job = named ? read_job(context, named->lock).value_or(std::nullopt) : std::nullopt;
+  if (job && !state.pause) state.pause = job->pause;
+  std::vector<LockState> items;
+  for (const LockState& item : listed)
+    if (item.lock.name.starts_with(state.lock.name + ':') && item.occupancy != Occupancy::free)
+      items.push_back(item);
+  const std::string where = context.store->describe();
+  return status_text({std::move(state)}, where) + (job ? last_run_line(*job) : "") +
+         status_text(items, where);
+}
+
+std::string text_of_locks(const Context& context, const StatusRequest& request,
+                          const std::vector<LockState>& states,
+                          std::optional<std::vector<LockState>>& listed) {
+  std::string text;
+  for (const LockState& state : states) {
+    if (state.occupancy != Occupancy::free || request.names.empty()) {
+      text += status_text({state}, context.store->describe());
+      continue;
+    }
+    const std::string items = (states.size() == 1 ? literal_pattern(state.lock.name) : "*") + ":*";
+    if (!listed)
+      listed =
+          context.store->list(items, store_deadline(context.settings), {}).value_or(std::vector<LockState>());
+    text += text_of_free_lock(context, request, state, *listed);
+  }
+  return text;
+}
+
 }  // namespace
 
 int status(const StatusRequest& request) {
@@ -52,11 +83,12 @@ int status(const StatusRequest& request) {
   const auto context = open_context(request.flags, "status");
   if (!context) return report_failure(request.flags, subject, context.error());
   allow_stale_reads(*context, subject);
-  const auto states = inspect_locks(*context, request);
+  std::optional<std::vector<LockState>> listed;
+  const auto states = inspect_locks(*context, request, listed);
   if (!states) return report_failure(context->say, subject, context->store->describe(), states.error());
   const std::string where = context->store->describe();
-  if (const auto written =
-          write_stdout(request.json ? status_json(*states, where) : status_text(*states, where));
+  if (const auto written = write_stdout(request.json ? status_json(*states, where)
+                                                     : text_of_locks(*context, request, *states, listed));
       !written)
     return report_failure(context->say, subject, {}, written.error());
   if (states->empty() && !request.json) tell_nothing_found(*context, {}, "no locks are held");

@@ -3,11 +3,9 @@
 #include "app/compat/legacy_keys.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
-#include "app/lookup/similar_locks.hpp"
 #include "app/nesting/self_deadlock.hpp"
-#include "app/slip_warnings.hpp"
-#include "app/wait_progress.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/wait_progress.hpp"
+#include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
@@ -41,7 +39,7 @@ class FreedomWatch {
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
       if (state && state->occupancy == Occupancy::free) {
-        if (!exact_) warn_unless_surely_free(context_, name_);
+        if (!exact_) warn_of_hidden_file(context_, name_);
         return ExitResult{k_exit_ok};
       }
       if (!state && !away_) return report_interruption(context_, name_, signals_);
@@ -64,7 +62,10 @@ class FreedomWatch {
         report_busy(context_, name_, busy_, true, status);
         return ExitResult{status};
       }
-      if (!sleep_until(again, Interrupt{signals_.fd()}))
+      const Interrupt interrupt{signals_.fd()};
+      const Instant earliest =
+          context_.store->rest(policy_.request_deadline(k_least_contact_time), interrupt);
+      if (!sleep_until(std::min(std::max(again, earliest), policy_.limit), interrupt))
         return report_interruption(context_, name_, signals_);
     }
   }
@@ -139,14 +140,8 @@ int wait_until_free(const WaitRequest& request) {
   };
   const auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
-  warn_of_slips_in_name(request.name, request.key, *context);
-  if (lock->name != request.name) warn_of_other_path_meant(request.name, *context);
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
-  if (end->status == k_exit_ok && !request.key) {
-    warn_of_slips_in_free_name(request.name, *context);
-    warn_of_busy_items(request.name, *context);
-  }
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

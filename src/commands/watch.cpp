@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock watch`: shows the locks on a live screen, or prints one snapshot of that screen.
 #include "app/context.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
 #include "output/stdout.hpp"
 #include "output/watch/screen.hpp"

@@ -118,30 +118,6 @@ void expand_home(Origin origin, RawValues& values) {
       given->second.value.replace(0, 1, home);
 }
 
-// The position of the last `key = "`, with any spaces and either kind of quote; or npos.
-std::size_t last_assignment(std::string_view text, const std::string& key) {
-  std::size_t last = text.npos;
-  for (std::size_t at = text.find(key); at != text.npos; at = text.find(key, at + 1)) {
-    const std::size_t sign = text.find_first_not_of(" \t", at + key.size());
-    if (sign == text.npos || text[sign] != '=') continue;
-    const std::size_t quote = text.find_first_not_of(" \t", sign + 1);
-    if (quote != text.npos && (text[quote] == '"' || text[quote] == '\'')) last = at;
-  }
-  return last;
-}
-
-// Whether a line such as `url = "..."` has become part of a comment, which leaves the file valid. Either the
-// line was appended to a comment without a line end, or the whole file was folded into one line, as by `echo
-// $text`.
-bool has_slipped_into_comment(std::string_view text, const std::string& key) {
-  const std::size_t at = last_assignment(text, key);
-  if (at == text.npos || at == 0) return false;
-  const bool is_one_comment = text.starts_with('#') && text.find('\n') >= text.size() - 1;
-  if (is_one_comment && text[at - 1] == ' ') return text[text.find_last_not_of(' ', at - 1)] != '#';
-  // After one of these characters, the key is an example, or the end of another word.
-  return std::string_view(" \t\n#`(_-").find(text[at - 1]) == text.npos;
-}
-
 }  // namespace
 
 Status add_config_file(std::string_view text, const std::string& path, Origin origin, RawValues& values) {
@@ -169,8 +145,6 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
     else
       KLOCK_CHECK(put_switch(values, *key, *value == "1", origin, where));
   }
-  for (const std::string key : {"url", "prefix"})
-    if (!values.contains(key) && has_slipped_into_comment(text, key)) values[k_in_comment + key].value = path;
   expand_home(origin, values);
   bind_password_file(path, origin, values);
   return {};

@@ -83,12 +83,14 @@ void fit_waiting(Settings& settings, std::string_view subcommand) {
   if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
 }
 
-// Drops the values from files that the subcommand does not use. Only `klock flock` needs this. For example,
+// Drops the values from files that the subcommand does not use. For example,
 // `nonblock = true` in a file must not make a flock invocation skip its command where flock(1) would wait.
 void drop_unused_file_settings(RawValues& values, std::string_view subcommand) {
   std::erase_if(values, [&](const auto& entry) {
     const Option* const row = find_setting(entry.first);
-    return entry.second.from_file() && row != nullptr && !counts_for(*row, subcommand);
+    return entry.second.from_file() && row != nullptr &&
+           (has_item(row->flag_only_for, subcommand) ||
+            (subcommand == "flock" && !counts_for(*row, subcommand)));
   });
 }
 
@@ -122,7 +124,7 @@ Duration wanted_kill_after(const Settings& settings) {
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
-  if (subcommand == "flock") drop_unused_file_settings(values, subcommand);
+  drop_unused_file_settings(values, subcommand);
   // Later errors quote the path.
   if (const auto key = values.find("tls-key");
       key != values.end() && key->second.value.find("-----BEGIN") != std::string::npos)
@@ -130,7 +132,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
                    "write the key to a file, and name that file");
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
-  warn_of_settings(flags, values, subcommand, settings);
+  warn_of_settings(flags, values, settings);
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

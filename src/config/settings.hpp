@@ -45,8 +45,6 @@ inline constexpr char k_no_password[] = "no password";
 // The RawValues entry of this name holds the URL that password-file is meant for. If the URL is empty, the
 // password may go to any server.
 inline constexpr char k_password_url[] = "password url";
-// This text and a key name the entry with the path of a file in which that key has slipped into a comment.
-inline constexpr char k_in_comment[] = "in a comment: ";
 
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"
@@ -62,7 +60,7 @@ struct Settings {
   std::string password_config;  // absolute path of the config file whose password-file was used, or empty
   bool password_by_variable = false;  // a password came from a variable, or from a file that one names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
-  std::vector<std::string> warnings;  // about values that are valid, but almost surely a mistake
+  std::vector<std::string> warnings;  // about settings that do not take effect as they are written
 };
 
 // Loads all settings. Priority, highest first: flags, the environment, the user's file, the system's file,

@@ -268,6 +268,7 @@ Status choose_password(Settings& settings, const RawValues& values) {
   if (const char* const password = environment("PGPASSWORD");
       password && by_variable && is_postgres && passwords[0]->empty()) {
     set_password(Secret(password));
+    std::get<PostgresUrl>(settings.url).has_pgpassword = true;
     settings.remarks.push_back("password from PGPASSWORD");
   }
   return {};
@@ -298,6 +299,10 @@ Result<RawValues> collect_values(const RawValues& flags) {
 std::vector<std::string> config_paths(const RawValues& flags) {
   if (flags.contains("config")) return {flags.at("config").value};
   if (const char* const named = environment("KLOCK_CONFIG")) return {named};
+  return usual_config_paths();
+}
+
+std::vector<std::string> usual_config_paths() {
   return {k_system_file, user_file()};
 }
 

@@ -14,6 +14,8 @@ Result<RawValues> collect_values(const RawValues& flags);
 
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
+// The same if no file is named: the system's file, and the user's or "".
+std::vector<std::string> usual_config_paths();
 
 // These two return a warning, with its advice, if a file that klock does not read may have given other locks
 // than `values` do, and "" otherwise. The first is for the .config/klock/klock.toml in the home directory

@@ -4,6 +4,8 @@
 #include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
 #include "flock/lock_probe.hpp"
+#include "proc/procfs.hpp"
+#include "util/files/may_access.hpp"
 #include "util/files/same_inode.hpp"
 #include "util/signal_set.hpp"
 
@@ -98,6 +100,17 @@ Result<FlockFile> FlockFile::open(const std::string& path) {
   file.path_ = path;
   KLOCK_CHECK(file.open_as(O_RDONLY));
   return file;
+}
+
+Result<std::string> FlockFile::path_if_opened(const std::string& path) {
+  if (may_access(path, R_OK)) return resolve(path);
+  if (errno != ENOENT || path.empty()) return cannot_open(errno);
+  const std::string directory = path.substr(0, path.rfind('/') + 1);
+  // open() creates the target of a dangling link. A loop of links has failed above, with ELOOP.
+  if (const std::string target = link_target(path); !target.empty())
+    return path_if_opened(target.starts_with('/') ? target : directory + target);
+  if (!may_access(directory + ".", W_OK | X_OK)) return cannot_open(errno);
+  return resolve(path);
 }
 
 Result<FlockFile> FlockFile::inherit(int fd) {

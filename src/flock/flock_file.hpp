@@ -16,6 +16,8 @@ class FlockFile {
  public:
   // Opens the file, and creates it if it is missing. Errors: no_file, no_room, system.
   static Result<FlockFile> open(const std::string& path);
+  // Returns what path() would after open(), but opens and creates nothing. Errors: those of open().
+  static Result<std::string> path_if_opened(const std::string& path);
   // Uses a descriptor of the caller, which this class never closes. Errors: bad_descriptor.
   static Result<FlockFile> inherit(int fd);
 

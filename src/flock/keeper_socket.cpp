@@ -84,13 +84,6 @@ Keepers::Keepers(const std::string& name) {
     addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
 }
 
-bool Keepers::has_other_place(const FileLock& lock, const std::vector<std::string>& places) const {
-  return std::ranges::any_of(addresses_, [&](const std::string& address) {
-    const auto is_there = [&](const std::string& place) { return contains(address, lock_part(lock, place)); };
-    return is_there({}) && std::ranges::none_of(places, is_there);
-  });
-}
-
 bool Keepers::settle(bool shared, const std::string& file, Instant limit) const {
   const Instant deadline = std::min(limit, BootClock::now() + k_answer_time);
   bool are_sure = true;
@@ -120,6 +113,12 @@ std::optional<pid_t> Keepers::ask_about(const FileLock& lock, const std::string&
       found = keeper.pid;
   }
   return found;
+}
+
+bool Keepers::has_reader_beside(const FileLock& lock) const {
+  return std::ranges::any_of(addresses_, [&](const std::string& address) {
+    return contains(address, "/" + lock.file + "/") && !contains(address, "/x/");
+  });
 }
 
 bool Keepers::fails_to_confirm(const std::string& id) const {

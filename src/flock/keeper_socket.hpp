@@ -47,8 +47,6 @@ class Keepers {
   explicit Keepers(const std::string& name = {});
 
   bool is_empty() const { return addresses_.empty(); }
-  // Whether `lock` has a keeper whose hold is in none of `places`. Asks nobody.
-  bool has_other_place(const FileLock& lock, const std::vector<std::string>& places) const;
 
   // Waits until the keepers whose file locks have ended have released. With `shared`, only the keepers of
   // exclusive locks are asked. Gives up at `limit`. Returns false if a keeper of `file` (a FileLock::file;
@@ -63,6 +61,9 @@ class Keepers {
   // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container. Only a keeper
   // of our user or of root, or the process that took the lock, is believed.
   std::optional<pid_t> ask_about(const FileLock& lock, const std::string& place = {}) const;
+
+  // Whether a keeper listens for some shared lock on the file of `lock`. Asks nobody.
+  bool has_reader_beside(const FileLock& lock) const;
 
   // Whether the hold `id` has a keeper that does not answer that its file is still locked.
   bool fails_to_confirm(const std::string& id) const;

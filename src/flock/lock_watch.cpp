@@ -207,6 +207,9 @@ std::vector<ProcessFacts> LockWatch::known_users() const {
 bool LockWatch::has_unkept_lock() const {
   const auto now = user_.pid != 0 ? lock_of_descriptor(user_.pid, user_.fd) : std::nullopt;
   if (!now || !now->is_on_file_of(lock_) || is_same_lock(lock_, now)) return false;
+  // A reader's keeper is found by the pid that took the lock, which a container forgets when that process
+  // ends.
+  if (now->shared && now->locker == 0 && Keepers().has_reader_beside(*now)) return false;
   // flock(1) may be just about to end.
   const bool has_locker = now->locker != 0 && !those_that_live_on({{.pid = now->locker, .name = {}}}).empty();
   // Meanwhile a script's loop may have closed the descriptor, and locked it again with another keeper.

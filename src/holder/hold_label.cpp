@@ -105,11 +105,6 @@ bool runs_under_hold(pid_t pid, std::string_view id) {
   return is_under_hold(read_small_file(in_proc(pid, "environ"), k_largest_environment), id);
 }
 
-bool runs_under_other_holds(pid_t pid) {
-  const std::string held = values_in(in_proc(pid, "environ"), "KLOCK_HELD");
-  return !held.empty() && held != values_in("/proc/self/environ", "KLOCK_HELD");
-}
-
 Fd show_variables(const std::vector<std::string>& variables) {
   const std::string text = join(variables, std::string_view("\0", 1));
   Fd file(memfd_create(k_shown_variables, MFD_CLOEXEC));

@@ -49,8 +49,6 @@ std::set<std::string> kept_holds();
 bool is_under_hold(const std::string& environment, std::string_view id);
 // Applies is_under_hold() to the environment of process `pid`. False if the process cannot be inspected.
 bool runs_under_hold(pid_t pid, std::string_view id);
-// Whether the process has inherited holds, and those differ from the holds that this process has inherited.
-bool runs_under_other_holds(pid_t pid);
 
 // Publishes the variables (NAME=VALUE) that a run gives its command, so that a nested klock can find them
 // even if the command has cleared its environment (`env -i`). They are in a memory file under /proc/PID/fd

@@ -122,11 +122,11 @@ EarlierOutcome::EarlierOutcome(std::string path) : path_(std::move(path)) {
   if (::stat(path_.c_str(), &status_) != 0) status_ = {};
 }
 
-void EarlierOutcome::clear() const {
+void EarlierOutcome::clear(std::string_view start) const {
   struct stat now {};
   if (S_ISREG(status_.st_mode) && ::stat(path_.c_str(), &now) == 0 && is_same_inode(now, status_) &&
       now.st_mtim.tv_sec == status_.st_mtim.tv_sec && now.st_mtim.tv_nsec == status_.st_mtim.tv_nsec &&
-      read_small_file(path_, 64).starts_with(R"({"name":)"))
+      read_small_file(path_, start.size()).starts_with(start))
     static_cast<void>(write_outcome(path_, ""));
 }
 

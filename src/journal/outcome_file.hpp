@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include <string>
+#include <string_view>
 
 namespace klock {
 
@@ -22,9 +23,9 @@ class EarlierOutcome {
  public:
   explicit EarlierOutcome(std::string path);
 
-  // Empties the file if it has an outcome, and nobody has written to it since the constructor ran. Best
-  // effort.
-  void clear() const;
+  // Empties the file if it begins with `start`, as every outcome does, and nobody has written to it since the
+  // constructor ran. Best effort.
+  void clear(std::string_view start) const;
 
  private:
   std::string path_;

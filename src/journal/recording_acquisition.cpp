@@ -41,8 +41,8 @@ Result<Attempt> RecordingAcquisition::attempt(bool enqueue, Instant deadline, In
   } else if (std::holds_alternative<Completed>(*attempt)) {
     record_no_lock({EventKind::skipped});
   } else if (const auto* busy = std::get_if<Busy>(&*attempt)) {
-    if (!enqueue || busy->full) {
-      record_no_lock({EventKind::timed_out});
+    if (!enqueue || busy->full || busy->pause) {
+      record_no_lock({EventKind::timed_out, busy->pause ? k_paused_reason : ""});
     } else if (!waiting_since_) {
       waiting_since_ = BootClock::now();
       static_cast<void>(recorder_->record(event_of(EventKind::waiting, claim_)));

@@ -19,7 +19,9 @@ struct Busy {
   Instant retry_at = k_never;         // attempt again by then even if nothing has woken us
   bool full = false;                  // we were not queued, because Claim::max_waiters others are waiting
   std::string why_polling = {};       // why we must poll instead of being woken
-  Instant reclaim_end{};  // the store has lost data, and until then holders may take their locks back
+  Instant reclaim_end{};    // the store has lost data, and until then holders may take their locks back
+  bool is_offline = false;  // we give up our connection, so any request before `retry_at` costs a login
+  std::optional<Pause> pause = {};  // nobody may wait; the caller has to cancel
 };
 // The work is done already (Claim::once): nothing is held.
 struct Completed {

@@ -28,4 +28,10 @@ Unexpected<Error> asks_for_more(Mode held, Mode wanted) {
                  "take it " + how + " in the outer run too");
 }
 
+Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
+  return failure(ErrorKind::config,
+                 "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(ours),
+                 "every user of a lock must give the same --slots");
+}
+
 }  // namespace klock

@@ -66,6 +66,12 @@ enum class RunResult { none, succeeded, failed };
 // "succeeded", "failed"; "" for none.
 std::string_view result_name(RunResult result);
 
+// The job whose record a run is to appear in; see job_record.hpp.
+struct JobRef {
+  std::string name;                                      // of the lock, or of its pool
+  std::optional<std::chrono::milliseconds> expect = {};  // --expect; nullopt leaves the stored value alone
+};
+
 // One run's request for one lock. It is fixed before anything is sent.
 struct Claim {
   LockName lock;
@@ -91,12 +97,19 @@ struct Claim {
   // ancestor, becomes a shared hold.
   bool downgrades = false;
   std::size_t earlier_locks = 0;  // how many locks of --also this process takes before this one
+  std::size_t queues = 1;         // in how many queues this process waits for the first free item of --one-of
+  // Until Acquisition::take_hold(), the claim is used by the same thread as its store, which may therefore
+  // serve both over one connection. Such claims that wait at the same time must have the same token.
+  bool shares_connection = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
+  std::optional<JobRef> job = {};
 };
 
 // The error (config) for a nested run that wants a lock in a stronger mode than the outer run holds it in.
 Unexpected<Error> asks_for_more(Mode held, Mode wanted);
+// The error (config) for a claim whose number of slots differs from that of the lock's holders.
+Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 
 inline constexpr std::size_t k_most_slots = 10'000;
 

@@ -12,7 +12,7 @@ struct Named {
   std::string_view name;
 };
 
-constexpr std::array<Named, 14> k_names{{
+constexpr std::array<Named, 16> k_names{{
     {EventKind::waiting, "waiting"},
     {EventKind::acquired, "acquired"},
     {EventKind::timed_out, "timed_out"},
@@ -27,6 +27,8 @@ constexpr std::array<Named, 14> k_names{{
     {EventKind::degraded, "degraded"},
     {EventKind::reconnected, "reconnected"},
     {EventKind::stop_requested, "stop_requested"},
+    {EventKind::paused, "paused"},
+    {EventKind::resumed, "resumed"},
 }};
 
 }  // namespace
@@ -65,6 +67,7 @@ Event event_of(EventKind kind, const Claim& claim) {
   event.who = claim.who;
   event.group = claim.group;
   event.unrenewed = claim.detached;
+  event.job = claim.job;
   return event;
 }
 

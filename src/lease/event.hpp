@@ -18,21 +18,28 @@ namespace klock {
 // forced, lost, expired), each waiter one beginning (waiting) and one end (acquired, timed_out, gave_up,
 // skipped).
 enum class EventKind {
-  waiting,        // the waiter has joined the queue
-  acquired,       // the lock was taken, after waiting for Event::waited
-  timed_out,      // the lock was busy at the time limit or with -n, its queue full, or its holder overdue
-  gave_up,        // the waiter was interrupted, has failed or died, or has given the lock back unused
-  skipped,        // the work of --once was done already
-  renewed_late,   // the renewal was overdue: it came Event::late after the previous one
-  reclaimed,      // the hold's record was missing and has been restored
-  released,       // the holder, or somebody with its token, has ended the hold normally
-  forced,         // somebody else (Event::by) has forced the release
-  lost,           // the holder has noticed that it no longer has the lock
-  expired,        // the lease had ended; noticed by the next client, or by a reader
-  degraded,       // the store is unreachable: the run goes on with a local lock or none
-  reconnected,    // the store is reachable again after an outage of Event::late
-  stop_requested  // a holder has not answered a stop request; not counted in the statistics
+  waiting,         // the waiter has joined the queue
+  acquired,        // the lock was taken, after waiting for Event::waited
+  timed_out,       // the lock was busy at the time limit or with -n, its queue full, or its holder overdue
+  gave_up,         // the waiter was interrupted, has failed or died, or has given the lock back unused
+  skipped,         // the work of --once was done already
+  renewed_late,    // the renewal was overdue: it came Event::late after the previous one
+  reclaimed,       // the hold's record was missing and has been restored
+  released,        // the holder, or somebody with its token, has ended the hold normally
+  forced,          // somebody else (Event::by) has forced the release
+  lost,            // the holder has noticed that it no longer has the lock
+  expired,         // the lease had ended; noticed by the next client, or by a reader
+  degraded,        // the store is unreachable: the run goes on with a local lock or none
+  reconnected,     // the store is reachable again after an outage of Event::late
+  stop_requested,  // a holder has not answered a stop request
+  paused,          // `klock pause`
+  resumed          // `klock resume`
 };
+
+// Whether the statistics count the event.
+constexpr bool is_counted(EventKind kind) {
+  return kind < EventKind::stop_requested;
+}
 
 // For example "renewed_late"; "" for an invalid value.
 std::string_view event_name(EventKind kind);
@@ -70,7 +77,7 @@ struct Event {
   std::optional<Milliseconds> late = {};
   std::string by = {};  // who has forced the release or sent the stop request
   std::string reason = {};
-  // The members from here on are used only by the statistics and are not logged.
+  // The members from here on are used only by the statistics and the records of jobs, and are not logged.
   std::string group = {};                // the group that the user chose (Claim::group)
   std::optional<Milliseconds> ttl = {};  // for `acquired`: the lease's length, if there is one
   bool unrenewed = false;                // the hold is detached: nobody renews it
@@ -78,6 +85,7 @@ struct Event {
   // If true, the statistics count only `result`, because the end of the hold is yet to come or has been
   // counted already.
   bool result_only = false;
+  std::optional<JobRef> job = {};  // Claim::job, if the run itself reports the event
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };
@@ -96,8 +104,6 @@ struct EventQuery {
   // an event may come again on later pages, and the holder may yet log an end of its own.
   bool find_expired = false;
   std::set<std::string> known_expired = {};  // holds, by hold_key(), that need not be checked again
-  // A store may leave out the events whose name does not begin with this, and need not set `may_be_cut` then.
-  std::string name_start = {};
 };
 
 struct EventPage {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
-// history, and the checks of `klock doctor`. LockStore hands them out. Every call returns by its deadline.
+// history, the jobs, and the checks of `klock doctor`. LockStore hands them out. Every call returns by its
+// deadline.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -16,6 +17,8 @@
 
 namespace klock {
 
+struct StoredJobs;
+
 // The markers of completed work (Claim::once). Hold::release() writes them.
 class MarkerStore {
  public:
@@ -24,6 +27,10 @@ class MarkerStore {
   // nullopt: there is no such marker.
   virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                                Instant deadline) = 0;
+  // Writes the marker of Claim::once without a hold, unless it exists. Only a store with leases needs this.
+  virtual Status add_marker(const Claim& /*claim*/, Instant /*deadline*/, Interrupt /*interrupt*/) {
+    return failure(ErrorKind::internal, "this store writes a mark only with the release");
+  }
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
 };
@@ -61,6 +68,25 @@ class History {
   virtual Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) = 0;
 };
 
+// The records of jobs, and their pauses. A store appends the lines of a run by itself, whenever it logs an
+// event of a claim with Claim::job. Errors: unreachable, not_ready, refused, system.
+class JobStore {
+ public:
+  virtual ~JobStore() = default;
+
+  // Reads the record of the job `name`, or all records of the prefix if `name` is empty.
+  virtual Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) = 0;
+  // Appends job_line() of events that the store has not logged.
+  virtual Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) = 0;
+  // False: there was no such record.
+  virtual Result<bool> forget_job(const std::string& name, Instant deadline) = 0;
+
+  // Replaces an earlier pause. LockState::pause and Busy::pause show it.
+  virtual Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) = 0;
+  // False: there was no pause.
+  virtual Result<bool> resume(const LockName& lock, Instant deadline) = 0;
+};
+
 class Diagnostics {
  public:
   virtual ~Diagnostics() = default;
@@ -69,6 +95,10 @@ class Diagnostics {
   // time. Changes and creates nothing. A check that may not read its facts gives Severity::unknown. Errors:
   // unreachable, refused (the login). A distant store that has answered by `deadline` may get more time.
   virtual Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) = 0;
+
+  // Checks that the store would let this user write the hold of `claim`, if the lock were free. Changes and
+  // creates nothing. Errors: those of an attempt.
+  virtual Status check_access(const Claim& claim, Instant deadline) = 0;
 };
 
 // Each pointer lives as long as its store. nullptr: the store lacks that facet.
@@ -77,6 +107,7 @@ struct Facets {
   History* history = nullptr;
   Diagnostics* diagnostics = nullptr;
   NewestStore* newest = nullptr;
+  JobStore* jobs = nullptr;  // every store with a URL has it
 };
 
 }  // namespace klock

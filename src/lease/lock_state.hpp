@@ -72,6 +72,21 @@ constexpr const char* occupancy_name(Occupancy occupancy) {
   return "";
 }
 
+// Records that once-only work was completed (Once).
+struct Marker {
+  std::string key;
+  ProcessInfo who;                         // who completed the work
+  std::int64_t since_wall_ms = 0;          // 0: unknown
+  std::optional<Milliseconds> expires_in;  // nullopt: unknown
+  std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
+};
+
+// A pause is stored as a marker, under a key that --once refuses. While it lasts, only nested runs get the
+// lock.
+using Pause = Marker;
+inline constexpr char k_pause_key[] = " pause";
+inline constexpr char k_paused_reason[] = "it is paused";  // for the log
+
 // A snapshot; it may be out of date when it arrives.
 struct LockState {
   LockName lock;
@@ -79,17 +94,14 @@ struct LockState {
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;  // of Mode::slots: how many may hold at once; 0: unknown
   std::vector<Holder> holders;
-  std::vector<Waiter> waiters;  // in order of arrival
-  std::size_t servers = 0;      // how many servers vote; 0: the store does not vote
-  std::size_t answered = 0;     // how many of them answered
+  std::vector<Waiter> waiters;      // in order of arrival
+  std::size_t servers = 0;          // how many servers vote; 0: the store does not vote
+  std::size_t answered = 0;         // how many of them answered
+  std::optional<Pause> pause = {};  // LockStore::list() may leave it out
 };
 
-// Records that once-only work was completed (Once).
-struct Marker {
-  std::string key;
-  ProcessInfo who;                         // who completed the work
-  std::int64_t since_wall_ms = 0;          // 0: unknown
-  std::optional<Milliseconds> expires_in;  // nullopt: unknown
-};
+// The waiters of `states`, each with its lock. A run that waits for several items of a pool appears once.
+std::vector<std::pair<const LockState*, const Waiter*>> distinct_waiters(
+    const std::vector<LockState>& states);
 
 }  // namespace klock

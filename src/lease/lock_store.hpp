@@ -10,11 +10,15 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 namespace klock {
+
+// After this time without use, a store may forget the statistics of a group.
+inline constexpr std::chrono::days k_least_group_life{30};
 
 // What a kind of store can do. It is known without contacting the store.
 struct Capabilities {
@@ -22,8 +26,9 @@ struct Capabilities {
   bool leases = true;               // false: a hold ends with its processes, and needs no renewal
   bool host_only = false;           // the store does not exclude other hosts
   bool logs_events = true;          // false: journal/ has to pass each event to History::record()
-  bool has_advisory_locks = false;  // the server has numbered locks of its own, which no key excludes
-  bool forgets_groups = false;      // the statistics of a group expire after 30 days without use
+  bool may_hide_locks = false;      // a user may have the right to take a lock, but not to inspect it
+  // How long the statistics of a group last without use; nullopt: until their room is needed.
+  std::optional<std::chrono::days> group_life = {};
 
   // Each text says why the store lacks a feature, and is nullptr if the store has it. In this order, the
   // features are needed by --shared, --slots, --max-waiters, --once and Claim::wait_replicas.
@@ -100,6 +105,10 @@ class LockStore {
   // each. A store overrides it to save work, as every waiter of --one-of polls up to 256 locks.
   virtual Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                       Interrupt interrupt);
+
+  // For a caller that waits by calling inspect() again and again; call it before each pause. A store that is
+  // short of connections gives up ours. Returns the time before which the next poll should not come.
+  virtual Instant rest(Instant /*deadline*/, Interrupt /*interrupt*/) { return {}; }
 
   // Every lock of this store (of this prefix) that is held, cooling down or waited for and whose name matches
   // the shell pattern (fnmatch(3); empty: all), sorted by name. Cost grows with the locks, not with the

@@ -110,4 +110,13 @@ bool matches(const std::string& name, const std::string& pattern) {
   return matches_pattern(normal_spelling(name), normal_spelling(pattern));
 }
 
+std::string literal_pattern(const std::string& name) {
+  std::string pattern;
+  for (const char letter : name) {
+    if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';
+    pattern += letter;
+  }
+  return pattern;
+}
+
 }  // namespace klock

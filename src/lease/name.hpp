@@ -52,4 +52,7 @@ std::string_view hash_tag(std::string_view key);
 // given, and then both in their normal spelling.
 bool matches(const std::string& name, const std::string& pattern);
 
+// The pattern that matches only `name`.
+std::string literal_pattern(const std::string& name);
+
 }  // namespace klock

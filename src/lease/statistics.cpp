@@ -72,7 +72,7 @@ std::uint64_t GroupStatistics::attempts() const {
 }
 
 void GroupStatistics::add(const Event& event) {
-  if (event.kind == EventKind::stop_requested) return;
+  if (!is_counted(event.kind)) return;
   if (event.result == RunResult::succeeded) {
     ++succeeded;
     last_success_wall_ms = event.wall_ms();
@@ -120,9 +120,9 @@ Activities activities_of(const std::vector<LockState>& states) {
       Milliseconds& oldest = activities[group_of(state.lock.name, holder.who.group)].oldest_hold;
       oldest = std::max(oldest, *holder.held);
     }
-    for (const Waiter& waiter : state.waiters)
-      ++activities[group_of(state.lock.name, waiter.who.group)].waiters;
   }
+  for (const auto& [state, waiter] : distinct_waiters(states))
+    ++activities[group_of(state->lock.name, waiter->who.group)].waiters;
   return activities;
 }
 

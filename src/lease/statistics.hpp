@@ -36,7 +36,7 @@ struct Histogram {
 // The statistics of all locks in one group. The size of the struct does not depend on the number of lock
 // names.
 struct GroupStatistics {
-  static constexpr std::size_t k_kinds = 13;  // the number of EventKind values, without stop_requested
+  static constexpr std::size_t k_kinds = 13;  // the kinds of event that are counted
 
   std::string group;
   std::int64_t since_wall_ms = 0;               // the time of the first event; 0: unknown

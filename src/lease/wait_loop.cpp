@@ -31,6 +31,7 @@ class Wait {
   Result<AcquireResult> run() {
     for (;;) {
       if (auto end = leave_time_to_reclaim()) return std::move(*end);
+      if (auto end = leave_time_to_mark()) return std::move(*end);
       const Instant sent = BootClock::now();
       Instant deadline;
       const auto ask = [&](Instant until) {
@@ -51,21 +52,10 @@ class Wait {
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
       const bool is_first = !busy_;
       busy_ = std::get<Busy>(std::move(*attempt));
+      if (busy_->pause) return give_up(*busy_);
       if (is_first && has_awaited_release()) continue;
       pauses_.restart();
-      const bool overdue = is_overdue();
-      if (!policy_.wait || busy_->full) {
-        is_own();  // the callback remembers its answer for the caller's message
-        return AcquireResult(*busy_);
-      }
-      if (overdue) {
-        end_ = {EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue"};
-        return give_up(*busy_);
-      }
-      if (policy_.is_deadlocked && policy_.is_deadlocked(*busy_)) {
-        end_ = {EventKind::gave_up, "the holder may be waiting for it"};
-        return give_up(*busy_);
-      }
+      if (auto end = after_busy()) return std::move(*end);
       if (policy_.on_wait) policy_.on_wait(*busy_);
       if (auto end = sleep()) return std::move(*end);
     }
@@ -85,6 +75,24 @@ class Wait {
     return outcome;
   }
 
+  // Returns the result if the answer in `busy_` ends the wait.
+  End after_busy() {
+    const bool overdue = is_overdue();
+    if (!policy_.wait || busy_->full) {
+      is_own();  // the callback remembers its answer for the caller's message
+      return AcquireResult(*busy_);
+    }
+    if (overdue) {
+      end_ = {EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue"};
+      return give_up(*busy_);
+    }
+    if (policy_.is_deadlocked && policy_.is_deadlocked(*busy_)) {
+      end_ = {EventKind::gave_up, "the holder may be waiting for it"};
+      return give_up(*busy_);
+    }
+    return std::nullopt;
+  }
+
   // Makes a last attempt when the time limit is reached, to learn who has the lock now. The attempt also
   // leaves the queue.
   Result<AcquireResult> final_attempt() {
@@ -92,6 +100,7 @@ class Wait {
     if (last && std::holds_alternative<Lease>(*last)) return AcquireResult(std::get<Lease>(*last));
     if (last && std::holds_alternative<Busy>(*last)) {
       busy_ = std::get<Busy>(*std::move(last));
+      if (busy_->pause) return give_up(*busy_);
       is_overdue();  // the callback remembers its answer for the caller's message
       return AcquireResult(*busy_);
     }
@@ -125,6 +134,17 @@ class Wait {
       // allowed to take it.
       if (is_free || !is_transient(is_free.error().kind)) break;
       if (auto end = after_failure(std::move(is_free).error(), deadline)) return end;
+    }
+    return std::nullopt;
+  }
+
+  End leave_time_to_mark() {
+    while (away_since_ && policy_.await_marker) {
+      const Instant deadline = policy_.request_deadline(request_time_);
+      Status waited = policy_.await_marker(deadline, interrupt_);
+      if (is_raised(interrupt_)) return give_up(Interrupted{});
+      if (waited) break;
+      if (auto end = after_failure(std::move(waited).error(), deadline)) return end;
     }
     return std::nullopt;
   }

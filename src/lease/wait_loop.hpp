@@ -51,6 +51,10 @@ struct WaitPolicy {
   std::function<Result<bool>(Instant deadline, Interrupt interrupt)> is_free = {};
   Duration reclaim_time{};
 
+  // Set with --once, and called before each attempt during an outage. Fails while the store is away. Then
+  // blocks while a run whose lease has ended in the outage may still write its marker.
+  std::function<Status(Instant deadline, Interrupt interrupt)> await_marker = {};
+
   // Called when the lock is found busy. Returns true if our own caller holds the lock, so that we would wait
   // for ourselves; the wait then ends with Busy at once. The check is costly, so a waiter makes it only from
   // `ask_own_from` on.

@@ -115,14 +115,6 @@ Io<Fd> connect_to(const Address& address, Instant deadline, Interrupt interrupt)
   }
 }
 
-// Returns the deadline for the next address. The remaining time is split evenly, so that an address that does
-// not answer leaves time for the others.
-Instant share_of(Instant deadline, std::size_t addresses_left) {
-  if (deadline == k_never) return deadline;
-  const Instant now = BootClock::now();
-  return now + (deadline - now) / static_cast<Duration::rep>(addresses_left);
-}
-
 }  // namespace
 
 bool needs_lookup(const std::string& host) {

@@ -4,7 +4,9 @@
 #pragma once
 
 #define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
+#include "lease/lock_state.hpp"
 #include "util/fatal.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <nlohmann/json.hpp>
 
@@ -21,6 +23,20 @@ inline std::string indented(const Json& json) {
 }
 inline std::string as_line(const Json& json) {
   return json.dump(-1, ' ', true, Json::error_handler_t::replace) + "\n";
+}
+
+inline Json text_or_null(const std::string& text) {
+  return text.empty() ? Json(nullptr) : Json(text);
+}
+
+inline Json ms_or_null(const std::optional<Milliseconds>& value) {
+  return value ? Json(value->count()) : Json(nullptr);
+}
+
+inline Json pause_json(const Pause& pause) {
+  return {{"by", text_or_null(pause.who.user.empty() ? "" : pause.who.user + "@" + pause.who.host)},
+          {"until", text_or_null(pause.until_wall_ms > 0 ? utc_time(pause.until_wall_ms) : "")},
+          {"message", text_or_null(pause.who.message)}};
 }
 
 }  // namespace klock

@@ -122,6 +122,13 @@ std::string describe_unrenewed(const Holder& holder) {
          ": the holder may be frozen, cut off or dead";
 }
 
+std::string describe_pause(const Pause& pause) {
+  std::string text = "paused";
+  if (!pause.who.user.empty()) text += " by " + escape_text(pause.who.user + "@" + pause.who.host, 300);
+  if (pause.until_wall_ms > 0) text += " until " + local_time(pause.until_wall_ms);
+  return pause.who.message.empty() ? text : text + ": " + escape_text(pause.who.message, 500);
+}
+
 std::string describe_marker(const Marker& marker) {
   std::string text = "completed by " + describe_process(marker.who);
   const std::string since = marker.since_wall_ms > 0 ? local_time(marker.since_wall_ms) : std::string();

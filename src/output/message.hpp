@@ -52,6 +52,8 @@ std::string describe_process(const ProcessInfo& who);
 // Describes a marker of --once: "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for
 // 29d23h more".
 std::string describe_marker(const Marker& marker);
+// "paused by ann@db1 until 2026-11-29 17:53:00: wrong prices"
+std::string describe_pause(const Pause& pause);
 
 // Returns a text such as "1h52m left" for a detached hold that has an expiry. A detached hold is recognised
 // as a hold of klock that has no pid. Returns "" for other holds: they may be renewed, so their expiry does

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 namespace klock {
 
@@ -27,5 +28,8 @@ struct RunReport {
 // One line of JSON with the fields name, acquired, outcome, exit_status, command, waited_ms, held_ms, fence,
 // degraded and reason. The field command is {"exit": N}, {"signal": "TERM"} or null.
 std::string report_json(const RunReport& report);
+
+// The text with which every report_json() begins.
+inline constexpr std::string_view k_report_start = R"({"name":)";
 
 }  // namespace klock

@@ -8,14 +8,6 @@
 namespace klock {
 namespace {
 
-Json text_or_null(const std::string& text) {
-  return text.empty() ? Json(nullptr) : Json(text);
-}
-
-Json ms_or_null(const std::optional<Milliseconds>& value) {
-  return value ? Json(value->count()) : Json(nullptr);
-}
-
 Json pid_or_null(pid_t pid) {
   return pid > 0 ? Json(pid) : Json(nullptr);
 }
@@ -63,6 +55,7 @@ Json lock_json(const LockState& state, const std::string& store) {
       {"slots", state.slots != 0 ? Json(state.slots) : Json(nullptr)},
       {"holders", Json::array()},
       {"waiters", Json::array()}};
+  if (state.pause) json["paused"] = pause_json(*state.pause);
   if (state.servers != 0) json["servers"] = {{"configured", state.servers}, {"answered", state.answered}};
   for (const Holder& holder : state.holders) json["holders"].push_back(holder_json(holder));
   for (const Waiter& waiter : state.waiters) json["waiters"].push_back(waiter_json(waiter));

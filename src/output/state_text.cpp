@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: MIT
 #include "output/state_text.hpp"
 
-#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "output/message.hpp"
+#include "output/table.hpp"
+#include "util/text/join.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 
 namespace klock {
 namespace {
-
-using Row = std::array<std::string, 6>;
 
 std::string time_left(const Holder& holder) {
   return holder.expires_in ? human_duration(*holder.expires_in) + " left" : "no expiry";
@@ -71,6 +69,7 @@ std::string lock_text(const LockState& state, const std::string& store) {
   std::string text = escape_text(state.lock.name) + ": " + summary(state) + servers_answering(state);
   if (!store.empty()) text += " (" + terminal_safe(store) + ")";
   text += "\n";
+  if (state.pause) text += "  " + describe_pause(*state.pause) + "\n";
   for (const Holder& holder : state.holders)
     text += state.occupancy == Occupancy::held ? holder_lines(holder, state)
                                                : "  free again: " + time_left(holder) + "\n";
@@ -79,9 +78,9 @@ std::string lock_text(const LockState& state, const std::string& store) {
   return text;
 }
 
-Row list_row(const LockState& state) {
-  Row row{escape_text(state.lock.name),        occupancy_name(state.occupancy), "-", "-", "-",
-          std::to_string(state.waiters.size())};
+TableRow list_row(const LockState& state) {
+  TableRow row{escape_text(state.lock.name),        occupancy_name(state.occupancy), "-", "-", "-",
+               std::to_string(state.waiters.size())};
   if (state.holders.empty()) return row;
   const auto runs = std::find_if_not(state.holders.begin(), state.holders.end(),
                                      [](const Holder& one) { return one.cooldown; });
@@ -106,18 +105,9 @@ std::string status_text(const std::vector<LockState>& states, const std::string&
 
 std::string list_text(const std::vector<LockState>& states) {
   if (states.empty()) return {};
-  std::vector<Row> rows{{"NAME", "STATE", "HOLDER", "SINCE", "LEFT", "WAITERS"}};
+  std::vector<TableRow> rows{{"NAME", "STATE", "HOLDER", "SINCE", "LEFT", "WAITERS"}};
   for (const LockState& state : states) rows.push_back(list_row(state));
-  std::array<std::size_t, std::tuple_size_v<Row>> widths{};
-  for (const Row& row : rows)
-    for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], display_width(row[i]));
-  std::string text;
-  for (const Row& row : rows) {
-    for (std::size_t i = 0; i + 1 < row.size(); ++i)
-      text.append(row[i]).append(widths[i] - display_width(row[i]) + 2, ' ');
-    text.append(row.back()) += '\n';
-  }
-  return text;
+  return join(aligned(rows), "\n") + "\n";
 }
 
 }  // namespace klock

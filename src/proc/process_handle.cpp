@@ -70,8 +70,7 @@ bool ProcessHandle::has_ended() const {
   if (kill(pid_, 0) != 0 && errno == ESRCH) return true;
   // If /proc cannot be read just now, the process counts as alive.
   const auto facts = started_ ? facts_of(pid_) : std::nullopt;
-  // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
-  return facts && ((facts->state == 'Z' && facts->threads <= 1) || facts->started != started_);
+  return facts && (facts->is_dead() || facts->started != started_);
 }
 
 // A process turns from a zombie into a reaped one, so the questions come in that order.
@@ -93,9 +92,7 @@ std::optional<int> ProcessHandle::wait_status() const {
     is_answered = ask();
   }
   if (is_answered && has_status()) return info.exit_code;
-  // The state is X while the parent is reaping the process.
-  return zombie && (zombie->state == 'Z' || zombie->state == 'X') ? std::optional(zombie->wait_status)
-                                                                  : std::nullopt;
+  return zombie && zombie->is_dead() ? std::optional(zombie->wait_status) : std::nullopt;
 }
 
 std::string ProcessHandle::program() const {

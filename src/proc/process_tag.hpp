@@ -12,7 +12,7 @@ namespace klock {
 
 // The tag is a random number within the soft RLIMIT_LOCKS. Children inherit that limit, everybody may read
 // it, and Linux has not enforced it since 2.4.25. One in some 300,000 other tagged processes matches by
-// chance, so a tag is good for a warning, but not for a signal. Nothing here blocks or fails.
+// chance, so a signal also needs the right session and start time. Nothing here blocks or fails.
 class ProcessTag {
  public:
   // Does nothing for the pid 0, a process of another user, or one that has a real limit or three tags

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "proc/procfs.hpp"
 
+#include "proc/process_facts.hpp"
 #include "util/fd.hpp"
 #include "util/files/directory.hpp"
 #include "util/files/same_inode.hpp"
@@ -71,11 +72,7 @@ std::vector<UserRange> mapped_users() {
 }
 
 pid_t parent_of(pid_t pid) {
-  const std::string stat = read_small_file(in_proc(pid, "stat"), 1024);
-  // The name may contain anything: the fields begin after the last parenthesis, with the state.
-  const auto name_end = stat.rfind(')');
-  if (name_end == std::string::npos || name_end + 4 >= stat.size()) return 0;
-  return static_cast<pid_t>(std::strtol(stat.c_str() + name_end + 4, nullptr, 10));
+  return facts_of(pid).value_or(ProcessFacts{}).parent;
 }
 
 std::vector<pid_t> all_processes() {
@@ -89,7 +86,8 @@ std::vector<pid_t> all_processes() {
 }
 
 ProcessTree::ProcessTree() {
-  if (access("/proc/thread-self/children", R_OK) == 0) return;
+  static const bool lists_children = access("/proc/thread-self/children", R_OK) == 0;
+  if (lists_children) return;
   for (const pid_t pid : all_processes()) by_parent_[parent_of(pid)].push_back(pid);
 }
 
@@ -97,19 +95,22 @@ std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
   if (!by_parent_.empty()) return by_parent_[parent];
   std::vector<pid_t> found;
   const std::string path = "/proc/" + std::to_string(parent) + "/task/";
-  const Directory threads = open_directory(path);
+  const auto add_children_of = [&](const std::string& thread) {
+    const Fd list(open((path + thread + "/children").c_str(), O_RDONLY | O_CLOEXEC));
+    for (const std::string& word : split_at(read_all(list.get(), std::size_t{1} << 20), ' '))
+      found.push_back(leading_number<pid_t>(word));
+    return static_cast<bool>(list);
+  };
+  const std::string main_thread = std::to_string(parent);
+  const bool is_shown = add_children_of(main_thread);
   // A process that /proc hides lists no children, but those that /proc shows name it as their parent.
-  if (!threads && getpgid(parent) >= 0) {  // 0: its group began outside of our pid namespace
+  if (!is_shown && getpgid(parent) >= 0) {  // 0: its group began outside of our pid namespace
     found = all_processes();
     std::erase_if(found, [&](pid_t pid) { return parent_of(pid) != parent; });
   }
-  const auto add_children_of = [&](const std::string& thread) {
-    const std::string list = read_small_file(path + thread + "/children", std::size_t{1} << 20);
-    for (const std::string& word : split_at(list, ' ')) found.push_back(leading_number<pid_t>(word));
-  };
-  // The main thread's children are found even if the directory cannot be listed.
-  const std::string main_thread = std::to_string(parent);
-  if (threads) add_children_of(main_thread);
+  // The directory has two links, and one more for each thread.
+  if (struct stat info{}; !is_shown || (stat(path.c_str(), &info) == 0 && info.st_nlink == 3)) return found;
+  const Directory threads = open_directory(path);
   while (const dirent* entry = threads ? readdir(threads.get()) : nullptr)
     if (entry->d_name[0] != '.' && entry->d_name != main_thread) add_children_of(entry->d_name);
   return found;
@@ -131,6 +132,11 @@ bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)
   while (const dirent* entry = readdir(listing.get()))
     if (matches(path + entry->d_name)) return true;
   return false;
+}
+
+std::optional<long> open_flags_in(const std::string& info) {
+  const auto at = info.find("flags:");
+  return at == info.npos ? std::nullopt : std::optional(std::strtol(&info[at + 6], nullptr, 8));
 }
 
 bool may_share_cgroup(pid_t pid) {

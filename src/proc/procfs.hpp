@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -78,6 +79,9 @@ pid_t living_thread_of(pid_t pid);
 // Calls `matches` with the path of each entry of /proc/PID/fd, "." and ".." included, and returns true at the
 // first match. False if nothing matches, or if we may not inspect the process.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
+
+// The flags of open(2) in the text of /proc/PID/fdinfo/FD.
+std::optional<long> open_flags_in(const std::string& info);
 
 // Whether process `pid` is in the same control groups as we are, or /proc does not tell.
 bool may_share_cgroup(pid_t pid);

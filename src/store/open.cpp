@@ -1,23 +1,21 @@
 // SPDX-License-Identifier: MIT
 #include "store/open.hpp"
 
-#include "store/local/directory/lock_directory.hpp"
-#include "store/local/directory/state_directory.hpp"
 #include "store/local/local_store.hpp"
 #include "store/postgres/postgres_store.hpp"
 #include "store/redis/redis_store.hpp"
 #include "store/redlock/redlock_store.hpp"
 
-#include <unistd.h>
-
 namespace klock {
 
-std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix) {
+std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix,
+                                      const std::function<void(const Error&)>& warn) {
   if (const auto* local = std::get_if<LocalUrl>(&url)) return open_local_store(local->directory, prefix);
   if (const auto* sentinel = std::get_if<SentinelUrl>(&url)) return open_redis_store(*sentinel, prefix);
   if (const auto* cluster = std::get_if<ClusterUrl>(&url)) return open_redis_store(*cluster, prefix);
   if (const auto* redlock = std::get_if<RedlockUrl>(&url)) return open_redlock_store(*redlock, prefix);
-  if (const auto* postgres = std::get_if<PostgresUrl>(&url)) return open_postgres_store(*postgres, prefix);
+  if (const auto* postgres = std::get_if<PostgresUrl>(&url))
+    return open_postgres_store(*postgres, prefix, warn);
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 
@@ -29,14 +27,6 @@ Result<std::string> setup_sql(const StoreUrl& url) {
 std::optional<Finding> exclusion_gap(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
   return local != nullptr ? missing_exclusion(local->directory) : std::nullopt;
-}
-
-std::string unread_markers(const StoreUrl& url) {
-  const auto* local = std::get_if<LocalUrl>(&url);
-  if (local == nullptr || !is_default_directory(local->directory)) return {};
-  if (local->directory.empty()) return unread_state("/once");
-  const std::string usual = state_directory() + "/once";
-  return access(usual.c_str(), F_OK) == 0 ? usual : "";
 }
 
 }  // namespace klock

@@ -10,8 +10,9 @@
 namespace klock {
 
 // Touches nothing: no directory is made and no byte is sent before the store's first call. The store's list()
-// shows only the locks under `prefix`.
-std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
+// shows only the locks under `prefix`. `warn` gets what a login has shown, from any thread.
+std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix,
+                                      const std::function<void(const Error&)>& warn = {});
 
 // The SQL with which an administrator prepares the database for the user of `url`. Contacts nothing. Errors:
 // usage if the store is no database, config.
@@ -20,9 +21,5 @@ Result<std::string> setup_sql(const StoreUrl& url);
 // Explains why the locks of a local store do not exclude everyone they should. Returns nullopt if no such gap
 // is found, and for every other kind of store. Creates nothing.
 std::optional<Finding> exclusion_gap(const StoreUrl& url);
-
-// For the locks of the default local store: the user's usual directory with marks of --once, if it exists,
-// but HOME, XDG_STATE_HOME or a directory in the URL makes klock use another. Otherwise "".
-std::string unread_markers(const StoreUrl& url);
 
 }  // namespace klock

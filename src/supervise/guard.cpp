@@ -3,12 +3,12 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "proc/script_source.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/spawn.hpp"
 #include "util/backoff.hpp"
 #include "util/command_line.hpp"
+#include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/interrupt.hpp"
 #include "util/signal_set.hpp"
@@ -34,16 +34,6 @@
 namespace klock {
 namespace {
 
-// Tells from the zombie of the command whether the processes that it has left may be unfinished work.
-Leftover leftover_of(pid_t zombie, int status, bool leads_group, bool had_handler) {
-  const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
-  if (!command) return Leftover::none;
-  if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  if (is_interruption(status)) return Leftover::missed;
-  if (status != 0) return command->ignores(SIGHUP) ? Leftover::after_immune_failure : Leftover::after_failure;
-  return had_handler || has_trap_for_term(*command) ? Leftover::after_trap : Leftover::after_success;
-}
-
 using std::chrono::milliseconds;
 
 constexpr int k_settled_ms = k_short_wait / milliseconds(1);
@@ -54,9 +44,8 @@ constexpr Duration k_duplicate_window = milliseconds(1000);
 
 constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
 
-// When the guard looks for the command's handler of SIGTERM, counted from the start.
-constexpr std::array<Duration, 3> k_handler_looks{milliseconds(250), std::chrono::seconds(1),
-                                                  std::chrono::seconds(10)};
+// The wait status of timeout(1) after it has signalled its command.
+constexpr int k_status_of_timeout = k_exit_max_hold << 8;
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;
@@ -76,16 +65,12 @@ struct CommandState {
   bool own_group_ = true;
   bool keep_leader_ = true;  // leave the dead command unreaped, so that its group id is not reused
   pid_t command_ = 0;
-  Instant started_at_{};
-  std::size_t handler_looks_ = 0;
-  bool had_handler_ = false;
-  ScriptSource script_;         // of a command that catches SIGTERM
-  bool was_signalled_ = false;  // even the trap for a harmless signal ends a script's `wait`
   bool command_dead_ = false;
   int status_ = 0;
   Leftover leftover_ = Leftover::none;
   StopCause cause_ = StopCause::none;
-  bool asked_to_end_ = false;  // the command's processes were sent a HUP, INT, QUIT or TERM
+  bool asked_to_end_ = false;   // the command's processes were sent a HUP, INT, QUIT or TERM
+  bool has_timed_out_ = false;  // timeout(1) has sent that signal
   Instant kill_at_ = k_never;
   Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
   Duration time_to_kill_{};     // see time_to_kill()
@@ -120,15 +105,13 @@ class Guard : private CommandState {
   [[noreturn]] void leave();
 
   void supervise_command();
-  Instant next_handler_look() const;
-  void look_for_handler();
-  bool may_have_ended_in_trap() const;
   void collect();
   void on_child(const siginfo_t& info);
   void end_interrupted_steps();
   void reap(pid_t pid) const;
   StopCause stop_due(Instant now) const;
   Instant next_stop() const { return stop_begins(shared_, options_); }
+  void set_kill_time(Instant now);
   Instant kill_due() const;
   Instant next_due() const;
   void begin_stop(StopCause cause, Instant now);
@@ -175,6 +158,7 @@ void Guard::run() {
     const int ready = poll_or_exit(fds, closed_ ? -1 : k_settled_ms);
     if (ready == 0) close_klock_descriptors();
     if (ready > 0) {
+      set_kill_time(BootClock::now());              // a forwarded signal causes searches too
       if (fds[2].revents != 0) armed_for_.reset();  // re-arm the timer, which clears its readiness
       if (fds[1].revents != 0) take_signal();
       if (fds[0].revents != 0) read_messages(fds[0].revents);
@@ -280,7 +264,6 @@ void Guard::start(const GuardMessage& message) {
   const int error = spawn_command(program, options_, message.value, shared_, last_resort_);
   if (error != 0) not_started(error);
   command_ = shared_.command.load();
-  started_at_ = now;
   own_group_ = message.value == 0;
   keep_leader_ = own_group_ && !options_.tree;
   const pid_t group = own_group_ ? command_ : message.value;
@@ -320,6 +303,7 @@ void Guard::forward_once(int signal, bool direct) {
   Forwarded& last = forwarded_.at(static_cast<std::size_t>(signal));
   const bool is_duplicate = direct != last.direct && now < last.duplicate_until;
   last = {is_duplicate ? Instant{} : now + k_duplicate_window, direct};
+  if (asks_to_end(signal)) all_.spare_services(false);
   if (!is_duplicate) forward(signal);
 }
 
@@ -331,7 +315,6 @@ void Guard::forward(int signal) {
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, SignalDenied::Of::forwarding});
-  was_signalled_ |= ends_waiting(signal);
   if (!asks_to_end(signal)) return;
   asked_to_end_ = true;
   poll_at_ = k_never;
@@ -361,7 +344,7 @@ void Guard::leave() {
 // The deadline is checked first, because the guard may just have been resumed after a suspension.
 void Guard::supervise_command() {
   const Instant now = BootClock::now();
-  all_.set_kill_time(now >= next_stop() ? shared_.deadline() - margin() : k_never);
+  set_kill_time(now);
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (BootClock::now() >= kill_due()) killing_ = true;  // not `now`: begin_stop() has taken time
@@ -369,7 +352,6 @@ void Guard::supervise_command() {
   if (killing_)
     report_refusal(all_.end_with(SIGKILL), SIGKILL);  // repeated, as a process may have forked meanwhile
   collect();
-  if (now >= next_handler_look()) look_for_handler();
   if (command_dead_) finish_when_all_dead(now);
   // Report the unstoppable process only after all others have been killed, because a write to stderr may
   // block.
@@ -392,27 +374,6 @@ void Guard::report_outlived() {
   if (std::exchange(outlived_, true) || !options_.on_outlived) return;
   borrow_stderr();
   options_.on_outlived(*refusal_, shared_.deadline());
-}
-
-Instant Guard::next_handler_look() const {
-  if (command_dead_ || handler_looks_ == k_handler_looks.size()) return k_never;
-  return started_at_ + k_handler_looks.at(handler_looks_);
-}
-
-// Python, Perl and some traps remove the handler before they exit, so the zombie does not show it. ksh, and
-// bash with a trap for EXIT, catch all signals, so only their text shows a trap for TERM.
-void Guard::look_for_handler() {
-  ++handler_looks_;
-  const auto command = is_our_proc() ? facts_of(command_) : std::nullopt;
-  had_handler_ = command && has_trap_for_term(*command);
-  script_ = command && command->catches(SIGTERM) ? ScriptSource(*command) : ScriptSource();
-}
-
-// The outage that ends the lease may also hang the script's file system. So the script is read only after
-// its end, and only if nothing has to be stopped.
-bool Guard::may_have_ended_in_trap() const {
-  if (had_handler_ || was_signalled_) return true;
-  return status_ == 0 && cause_ == StopCause::none && traps_term(script_.read());
 }
 
 void Guard::collect() {
@@ -442,8 +403,7 @@ void Guard::on_child(const siginfo_t& info) {
   // Once the zombie is reaped, an orphan of the command would look like the child that we wait for.
   if (!options_.tree && !at_check_ && has_living_child()) signal(k_guard_done_signal, SIG_IGN);
   end_interrupted_steps();
-  if (!options_.tree && has_living_child())
-    leftover_ = leftover_of(command_, status_, own_group_, may_have_ended_in_trap());
+  if (!options_.tree && has_living_child()) leftover_ = Leftover::after_end;
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
@@ -456,7 +416,7 @@ void Guard::end_interrupted_steps() {
   // timeout(1) waits only for its own child. Unless it has --foreground, it has signalled the whole group.
   if (status_ == k_status_of_timeout && !options_.tree && !options_.spare_survivors && is_our_proc() &&
       facts_of(command_).value_or(ProcessFacts{}).name == "timeout") {
-    asked_to_end_ = true;
+    has_timed_out_ = !std::exchange(asked_to_end_, true);
     all_.adopt_orphans();
     if (std::ranges::count(options_.argv, "--foreground") > 0)
       forward(SIGTERM);
@@ -467,9 +427,14 @@ void Guard::end_interrupted_steps() {
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
   if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;
   if (cause_ != StopCause::none && cause_ != StopCause::klock_gone) return;
+  const bool is_unasked = cause_ == StopCause::none && !asked_to_end_;
+  if (is_unasked && is_passed_on(status_) && has_living_child()) {
+    await_rest(all_children(getpid()), std::min(BootClock::now() + k_time_to_end, next_stop()));
+    all_.spare_services(true);
+  }
   // A hang-up or pkill(1) may have killed the script together with klock, before we had looked for its steps.
   all_.adopt_orphans();
-  if (cause_ == StopCause::none && !asked_to_end_) forward(SIGTERM);
+  if (is_unasked && all_.alive()) forward(SIGTERM);
 }
 
 void Guard::reap(pid_t pid) const {
@@ -485,6 +450,10 @@ StopCause Guard::stop_due(Instant now) const {
   return StopCause::none;
 }
 
+void Guard::set_kill_time(Instant now) {
+  all_.set_kill_time(now >= next_stop() ? shared_.deadline() - margin() : k_never);
+}
+
 Instant Guard::kill_due() const {
   if (cause_ == StopCause::none || !options_.stop_at_deadline || shared_.deadline() == k_never)
     return kill_at_;
@@ -493,7 +462,7 @@ Instant Guard::kill_due() const {
 
 Instant Guard::next_due() const {
   if (command_ == 0) return k_never;
-  Instant due = std::min(poll_at_, next_handler_look());
+  Instant due = poll_at_;
   if (cause_ == StopCause::none) due = std::min({due, next_stop(), max_hold_at_});
   if (!killing_) due = std::min(due, kill_due());
   return due;
@@ -501,6 +470,7 @@ Instant Guard::next_due() const {
 
 void Guard::begin_stop(StopCause cause, Instant now) {
   cause_ = cause;
+  all_.spare_services(false);
   poll_at_ = k_never;
   kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
@@ -543,8 +513,7 @@ bool Guard::has_waited_for_keepers(Instant now) {
 }
 
 bool Guard::has_missed_a_process() const {
-  const bool was_killed = options_.spare_survivors && fatal_signal(status_) != 0;
-  return (cause_ != StopCause::none || asked_to_end_ || was_killed) && has_living_child();
+  return (cause_ != StopCause::none || killing_ || (asked_to_end_ && !has_timed_out_)) && has_living_child();
 }
 
 void Guard::finish() {

@@ -4,6 +4,7 @@
 #include "supervise/guard.hpp"
 #include "supervise/guard_ipc.hpp"
 #include "supervise/process_group.hpp"
+#include "supervise/signals.hpp"
 #include "supervise/terminal.hpp"
 #include "util/fd.hpp"
 #include "util/system_calls.hpp"

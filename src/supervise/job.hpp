@@ -79,15 +79,11 @@ inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 // a renewal. `klock_gone`, `guard_gone`: that process has died.
 enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, klock_gone, guard_gone };
 
-// Processes that go on after the command, although the user hardly wants that.
+// Whether processes go on after the command.
 enum class Leftover : std::int32_t {
   none,
-  forked_by_setsid,      // the command became setsid(1), which forks in the leader of a group
-  after_failure,         // the command has failed, and so may have abandoned its workers
-  after_immune_failure,  // likewise, but the command ignores SIGHUP, so that marks no process as a service
-  after_success,         // the command has succeeded, but its shell need not wait for all of a pipeline
-  after_trap,            // the command has succeeded, but perhaps in its trap for TERM
-  missed                 // a stop or an ending signal has not reached them; they may be daemons
+  after_end,  // the command has ended by itself
+  missed      // a stop or an ending signal has not reached them; they may be daemons
 };
 
 struct CommandStarted {

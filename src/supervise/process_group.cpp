@@ -4,23 +4,15 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
-#include "util/fd.hpp"
-#include "util/files/directory.hpp"
 #include "util/system_calls.hpp"
-#include "util/text/number.hpp"
 
-#include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <optional>
-#include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -32,26 +24,10 @@ namespace {
 // SIGKILL, which must not be late, and then also applies to the search for unstoppable processes.
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
-// A search that takes this long has waited for a processor.
+// Searches that take this long together have waited for a processor.
 constexpr Duration k_starved_search = std::chrono::milliseconds(100);
 // This many such waits may pass before the caller gets to look at its clock again.
 constexpr int k_waits_per_check = 10;
-
-struct Process {
-  pid_t pid = 0;
-  pid_t parent = 0;
-  bool alive = false;
-  bool stopped = false;
-  bool is_guard = false;
-};
-
-enum class Presence { there, gone, unknown };
-
-std::optional<pid_t> parse_pid(std::string_view text) {
-  const auto pid = to_number<pid_t>(text);
-  if (!pid || *pid <= 0) return std::nullopt;
-  return pid;
-}
 
 // Our descendants, parents first. A process whose parent dies during the walk becomes our child, so our own
 // children are read a second time.
@@ -80,26 +56,24 @@ class Processes {
     hides_ = access("/proc/1/stat", R_OK) != 0;
     if (is_subreaper() && !hides_) pids_ = own_descendants();
     if (!pids_.empty()) return;
-    const Directory directory = open_directory("/proc");
-    while (const dirent* entry = directory ? readdir(directory.get()) : nullptr)
-      if (const auto pid = parse_pid(entry->d_name)) pids_.push_back(*pid);
+    pids_ = all_processes();
     // A sandbox may deny the listing. Each process still names its children.
-    if (directory && pids_.empty()) pids_ = own_descendants();
+    if (pids_.empty()) pids_ = own_descendants();
   }
 
   bool usable() const { return !pids_.empty(); }
   bool hides() const { return hides_; }  // whether /proc has the option hidepid
   const std::vector<pid_t>& pids() const { return pids_; }
 
-  Presence presence(pid_t pid, Process& process) {
+  Presence presence(pid_t pid, ProcessFacts& process) {
     const auto known = seen_.find(pid);
     if (known == seen_.end()) return reread(pid, process);
     process = known->second.process;
     return known->second.presence;
   }
 
-  Presence reread(pid_t pid, Process& process) {
-    const Presence presence = read_stat(pid, process);
+  Presence reread(pid_t pid, ProcessFacts& process) {
+    const Presence presence = read_facts(pid, process);
     seen_[pid] = {presence, process};
     return presence;
   }
@@ -107,39 +81,8 @@ class Processes {
  private:
   struct Seen {
     Presence presence = Presence::unknown;
-    Process process;
+    ProcessFacts process;
   };
-
-  static Presence read_stat(pid_t pid, Process& process) {
-    std::array<char, 32> path{};
-    std::snprintf(path.data(), path.size(), "/proc/%d/stat", pid);
-    const Fd file(open(path.data(), O_RDONLY | O_CLOEXEC));
-    std::array<char, 512> text{};
-    const ssize_t length = file ? read(file.get(), text.data(), text.size() - 1) : -1;
-    // With hidepid=1 a hidden process gives EPERM, and with hidepid=2 ENOENT. Its parent reveals it.
-    if (length <= 0)
-      return length == 0 || errno == ENOENT || errno == ESRCH || errno == EPERM ? Presence::gone
-                                                                                : Presence::unknown;
-    return parse(text.data(), pid, process) ? Presence::there : Presence::unknown;
-  }
-
-  static bool parse(const char* text, pid_t pid, Process& process) {
-    const char* name = std::strchr(text, '(');
-    const char* after_name = std::strrchr(text, ')');  // the name may hold spaces and parentheses itself
-    if (name == nullptr || after_name == nullptr) return false;
-    const std::string_view comm(name + 1, static_cast<std::size_t>(after_name - name - 1));
-    process.is_guard = comm == k_guard_name;
-    char state = 0;
-    int threads = 0;
-    if (std::sscanf(after_name + 1, " %c %d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d",
-                    &state, &process.parent, &threads) != 3)
-      return false;
-    process.pid = pid;
-    // A process whose first thread has ended looks like a zombie while the others run.
-    process.alive = (state != 'Z' && state != 'X') || threads > 1;
-    process.stopped = state == 'T';
-    return true;
-  }
 
   bool hides_ = false;
   std::vector<pid_t> pids_;
@@ -162,11 +105,11 @@ bool is_listed_below(pid_t root, pid_t hidden) {
 // Whether `process` descends from `root`. If an ancestor is missing from /proc, it has usually just died, so
 // its child is read again to find the new parent. If the child still names the missing parent, /proc hides
 // that parent from us.
-Member descends(Processes& processes, Process process, pid_t root) {
+Member descends(Processes& processes, ProcessFacts process, pid_t root) {
   while (process.parent != root) {
     if (process.parent <= 1) return Member::no;
     const pid_t above = process.parent;
-    Process parent;
+    ProcessFacts parent;
     Presence seen = processes.presence(above, parent);
     if (seen == Presence::there) {
       process = parent;
@@ -181,13 +124,13 @@ Member descends(Processes& processes, Process process, pid_t root) {
 }
 
 // Whether `pid`, for which may_belong() is true, is a living process of the command. Fills in `process`.
-Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
+Member examine(Processes& processes, Scope scope, pid_t pid, ProcessFacts& process) {
   const pid_t self = getpid();
   if (pid == self) return Member::no;
   const Presence seen = processes.presence(pid, process);
   if (seen == Presence::gone) return Member::no;
   if (seen == Presence::unknown) return Member::unknown;
-  if (!process.alive) return Member::no;
+  if (process.is_dead()) return Member::no;
   if (scope == Scope::own_group) return Member::yes;
   // If a sandbox keeps us from adopting orphans, ancestry tells nothing. A group that is not shared with
   // klock, and is in our session, then has to do as proof.
@@ -201,9 +144,9 @@ Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
 // `work` gets the inner klock's grace period. Only we can keep `a` held until `work` has ended.
 bool is_orphaned_guard(Processes& processes, pid_t pid) {
   if (pid == getpid() || getpgid(pid) != pid) return false;
-  Process process;
-  return processes.presence(pid, process) == Presence::there && process.is_guard && process.alive &&
-         process.parent == getpid();
+  ProcessFacts process;
+  return processes.presence(pid, process) == Presence::there && process.name == k_guard_name &&
+         !process.is_dead() && process.parent == getpid();
 }
 
 bool is_a_guard(pid_t pid) {
@@ -227,10 +170,10 @@ bool is_subgroup(pid_t parent, pid_t child) {
 
 // Whether `process` descends from the guard of an inner klock and is in that guard's terminal session. The
 // inner klock passes signals on to such a process, but not to a daemon, which has left the session.
-bool is_of_inner_run(Processes& processes, Process process) {
+bool is_of_inner_run(Processes& processes, ProcessFacts process) {
   const pid_t session = getsid(process.pid);
   while (process.parent != getpid() && processes.presence(process.parent, process) == Presence::there)
-    if (process.is_guard) return getsid(process.pid) == session;
+    if (process.name == k_guard_name) return getsid(process.pid) == session;
   return false;
 }
 
@@ -257,7 +200,24 @@ bool is_only_child_and_dead(pid_t pid) {
 bool ProcessGroup::may_belong(pid_t pid) const {
   if (scope_ == Scope::tree || pid == command_) return true;
   const pid_t group = getpgid(pid);
-  return group == group_ || (scope_ == Scope::shared_group && group == led_) || subgroups_.contains(group);
+  return (group == group_ || (scope_ == Scope::shared_group && group == led_) ||
+          subgroups_.contains(group)) &&
+         !is_spared(pid);
+}
+
+// A signal to a whole group would reach its services too, so the members of such a group are signalled one by
+// one.
+void ProcessGroup::spare_services(bool spares) {
+  starter_ = spares && is_our_proc() ? facts_of(command_) : std::nullopt;
+  const auto is_service = [this](const ProcessFacts& one) { return is_spared(one.pid); };
+  if (starter_ && std::ranges::none_of(all_descendants(getpid()), is_service)) starter_.reset();
+}
+
+bool ProcessGroup::is_spared(pid_t pid) const {
+  if (!starter_) return false;
+  for (auto one = facts_of(pid); one && one->pid != getpid(); one = facts_of(one->parent))
+    if (is_under_nohup(*one, *starter_) || (one->parent == getpid() && one->session == one->pid)) return true;
+  return false;
 }
 
 // Whether `child`, which we have adopted, is in a subgroup that is not known yet.
@@ -265,13 +225,12 @@ bool ProcessGroup::is_orphaned_step(pid_t child) const {
   const pid_t group = getpgid(child);
   if (group <= 0 || group == getpgrp() || may_belong(child) || getsid(child) != getsid(0)) return false;
   // Unlike the guard, the klock process may have inherited children from the program that executed it.
-  return !is_a_guard(child) && is_a_guard(getpid());
+  return !is_a_guard(child) && is_a_guard(getpid()) && !is_spared(child);
 }
 
 void ProcessGroup::find_subgroups(std::size_t most) const {
   // Scope::tree needs no subgroups, but the search shows whether we are starved.
   if ((scope_ == Scope::tree && kill_time_ == k_never) || !is_our_proc()) return;
-  const Instant begun = BootClock::now();
   ProcessTree tree;
   std::vector<std::pair<pid_t, bool>> members;  // true for the guard of an inner run, and its descendants
   const auto visit = [&](pid_t pid, bool is_inner) {
@@ -288,10 +247,11 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
   }
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i) {
     const auto [parent, is_inner] = members[i];
-    if (members.size() > k_most_of_small_job) kill_if_starved(begun, parent);
+    is_large_ = members.size() > k_most_of_small_job;
+    kill_if_starved(parent);
     for (const pid_t child : tree.children_of(parent)) {
       const pid_t group = getpgid(child);
-      if (group > 0 && !may_belong(child) && is_subgroup(parent, child))
+      if (group > 0 && !may_belong(child) && !is_spared(child) && is_subgroup(parent, child))
         (is_inner && !with_inner_runs_ ? inner_groups_ : subgroups_).insert(group);
       visit(child, is_inner);
     }
@@ -309,8 +269,11 @@ Scope ProcessGroup::scope_of(pid_t pid) const {
 }
 
 std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t most) const {
-  return search_.find(
-      root, [this](pid_t pid) { return may_belong(pid); }, most);
+  const auto is_member = [this](pid_t pid) {
+    kill_if_starved(pid);
+    return may_belong(pid);
+  };
+  return search_.find(root, is_member, most);
 }
 
 void ProcessGroup::claim_unstoppable() {
@@ -327,7 +290,8 @@ void ProcessGroup::adopt_orphans() {
     const pid_t group = getpgid(child.pid);
     // A child that is older than the command was inherited from the program that executed klock.
     if (child.started < command->started || group <= 0 || group == getpgrp()) continue;
-    if (!may_belong(child.pid) && is_subgroup(command_, child.pid)) subgroups_.insert(group);
+    if (!may_belong(child.pid) && !is_spared(child.pid) && is_subgroup(command_, child.pid))
+      subgroups_.insert(group);
   }
 }
 
@@ -354,8 +318,9 @@ void ProcessGroup::signal_other_groups(int signal) const {
   Processes processes;
   if (!processes.usable()) return;
   for (const pid_t pid : processes.pids())
-    if (Process process; getpgid(pid) != group_ && examine(processes, scope_, pid, process) == Member::yes &&
-                         !is_of_inner_run(processes, process))
+    if (ProcessFacts process; getpgid(pid) != group_ &&
+                              examine(processes, scope_, pid, process) == Member::yes &&
+                              !is_of_inner_run(processes, process))
       kill(pid, signal);
 }
 
@@ -373,33 +338,32 @@ pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
 }
 
 void ProcessGroup::deliver(int signal, bool to_subgroups) const {
-  if (scope_ == Scope::own_group) {
+  if (scope_ == Scope::own_group && !starter_) {
     const bool elsewhere = command_ > 0 && getpgid(command_) != group_;
     kill(-group_, signal);
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
-  const Instant begun = BootClock::now();
   Processes processes;
   if (!processes.usable()) {
     if (command_ > 0) kill(command_, signal);
     return;
   }
   for (const pid_t pid : processes.pids()) {
-    Process process;
-    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // an own_group was signalled above
+    ProcessFacts process;
+    if (!may_belong(pid) || is_signalled_as_group(pid)) continue;
     const Member member = examine(processes, scope_of(pid), pid, process);
     if (signal == SIGKILL && (member == Member::yes || process.parent == getpid())) kill_group_of(pid);
     if (member != Member::yes) continue;
     if (scope_ == Scope::tree && pid != group_ && getpgid(pid) == pid) groups_in_tree_.insert(pid);
-    if (is_large_) kill_if_starved(begun, pid);
+    kill_if_starved(pid);
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // Skip a member of a subgroup if the signal is not for subgroups, or if it is a termination signal that
     // the member's parent, such as sudo or su, forwards itself.
     if (subgroups_.contains(getpgid(pid)) &&
         (!to_subgroups || (asks_to_end(signal) && is_relay(process.parent))))
       continue;
-    if (signal != SIGCONT || process.stopped) kill(pid, signal);
+    if (signal != SIGCONT || process.state == 'T') kill(pid, signal);
   }
   if (processes.hides()) deliver_to_hidden(signal, to_subgroups);
 }
@@ -407,6 +371,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
 // A large job leaves us little of the processors, even while it dies, so its SIGKILL cannot wait for a
 // search. The command's own group comes first, or its shell might start the next step.
 void ProcessGroup::kill_known_groups() const {
+  if (starter_) return;
   std::vector<pid_t> leaders;
   for (const pid_t group : scope_ == Scope::tree ? groups_in_tree_ : subgroups_) {
     pid_t above = group;
@@ -418,10 +383,12 @@ void ProcessGroup::kill_known_groups() const {
   for (const pid_t leader : leaders) kill_group_of(leader);
 }
 
-void ProcessGroup::kill_if_starved(Instant search_begun, pid_t member) const {
+// A wait for the processor may fall into any search, or between two. So the searches share one clock.
+void ProcessGroup::kill_if_starved(pid_t member) const {
+  if (!is_large_ || kill_time_ == k_never) return;
   const Instant now = BootClock::now();
-  if (now - search_begun < k_starved_search || now + k_waits_per_check * (now - search_begun) < kill_time_)
-    return;
+  const Duration awake = now - awake_since_;
+  if (awake < k_starved_search || now + k_waits_per_check * awake < kill_time_) return;
   if (const pid_t group = getpgid(member); std::exchange(killed_group_, group) == group) return;
   kill_known_groups();
   if (scope_ == Scope::tree) kill_group_of(member);
@@ -431,7 +398,8 @@ void ProcessGroup::kill_if_starved(Instant search_begun, pid_t member) const {
 // proves that the group's id has not been reused.
 void ProcessGroup::kill_group_of(pid_t member) const {
   const pid_t group = getpgid(member);
-  if (group > 1 && group != getpgrp() && (group != group_ || group == led_)) kill(-group, SIGKILL);
+  if (!starter_ && group > 1 && group != getpgrp() && (group != group_ || group == led_))
+    kill(-group, SIGKILL);
 }
 
 // Signals the members that /proc does not list. With hidepid, /proc leaves out even our own user's processes
@@ -442,7 +410,7 @@ void ProcessGroup::deliver_to_hidden(int signal, bool to_subgroups) const {
     const ProcessFacts process = std::move(descendants.back());
     descendants.pop_back();
     const bool is_hidden = process.state == 0;
-    if (is_hidden && may_belong(process.pid) && scope_of(process.pid) != Scope::own_group &&
+    if (is_hidden && may_belong(process.pid) && !is_signalled_as_group(process.pid) &&
         (to_subgroups || !subgroups_.contains(getpgid(process.pid))))
       kill(process.pid, signal);
     if (to_subgroups || process.name != k_guard_name)
@@ -484,7 +452,7 @@ bool ProcessGroup::any_alive() const {
     return kill(-group_, 0) == 0 || errno == EPERM;
   }
   for (const pid_t pid : processes.pids()) {
-    Process process;
+    ProcessFacts process;
     if (may_belong(pid) && examine(processes, scope_of(pid), pid, process) != Member::no) return true;
     if (is_orphaned_guard(processes, pid)) return true;
   }

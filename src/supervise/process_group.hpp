@@ -2,6 +2,7 @@
 // Finds and signals the processes that belong to a command, and tells whether any of them is still alive.
 #pragma once
 
+#include "proc/process_facts.hpp"
 #include "supervise/signal_permission.hpp"
 
 #include <sys/types.h>
@@ -84,13 +85,21 @@ class ProcessGroup {
   // daemons. Call it before the command is reaped, if the command may have died before the first signal.
   void adopt_orphans();
 
+  // While `spares` is true, processes under nohup(1), orphans that lead a session, and the descendants of
+  // both are no members. Set it before the command is reaped. Needs /proc.
+  void spare_services(bool spares);
+
   // Whether any member is alive (a zombie is not), or the guard of an inner klock is still stopping its
   // command. In doubt, as when there is no free descriptor to read /proc, the answer is true.
   bool alive() const;
 
   // Says that SIGKILL is due at `time` (k_never: no longer). Hundreds of busy members leave the caller so
-  // little of the processors that a search takes seconds. Such a search then kills the known groups early.
-  void set_kill_time(Instant time) { kill_time_ = time; }
+  // little of the processors that its searches take seconds. They then kill the known groups early. Call it
+  // after each sleep: the time since the last call is the measure of starvation.
+  void set_kill_time(Instant time) {
+    kill_time_ = time;
+    awake_since_ = BootClock::now();
+  }
 
   bool is_large() const { return is_large_; }
 
@@ -102,12 +111,14 @@ class ProcessGroup {
   void deliver(int signal, bool to_subgroups) const;
   void deliver_to_hidden(int signal, bool to_subgroups) const;
   void kill_known_groups() const;
-  void kill_if_starved(Instant search_begun, pid_t member) const;
+  void kill_if_starved(pid_t member) const;
   void kill_group_of(pid_t member) const;
   bool is_orphaned_step(pid_t child) const;
   void find_subgroups(std::size_t most) const;
   Scope scope_of(pid_t pid) const;
+  bool is_signalled_as_group(pid_t pid) const { return scope_of(pid) == Scope::own_group && !starter_; }
   bool any_alive() const;
+  bool is_spared(pid_t pid) const;
   bool may_belong(pid_t pid) const;
 
   Scope scope_ = Scope::own_group;
@@ -119,10 +130,12 @@ class ProcessGroup {
   // The groups of inner runs are noted at the first signal too, while the parents that reveal them still
   // live.
   mutable std::set<pid_t> inner_groups_;
-  mutable bool is_stopping_ = false;  // TERM or the signal of a stop has been sent
-  mutable bool is_large_ = false;     // the last search has found many members
+  mutable bool is_stopping_ = false;     // TERM or the signal of a stop has been sent
+  mutable bool is_large_ = false;        // the last search has found many members
+  std::optional<ProcessFacts> starter_;  // the command, while its services are spared
   bool with_inner_runs_ = false;
   Instant kill_time_ = k_never;
+  Instant awake_since_{};
   mutable pid_t killed_group_ = 0;    // of the last member for which kill_if_starved() has acted
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };

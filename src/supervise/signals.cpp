@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/signals.hpp"
 
-#include "proc/process_kind.hpp"
 #include "util/exit_status.hpp"
 #include "util/signal_set.hpp"
 #include "util/text/number.hpp"
@@ -131,8 +130,8 @@ int fatal_signal(int wait_status) {
   return asks_to_end(passed_on) || passed_on == SIGKILL ? passed_on : 0;
 }
 
-bool is_interruption(int wait_status) {
-  return fatal_signal(wait_status) != 0 || wait_status == k_status_of_timeout;
+bool is_passed_on(int wait_status) {
+  return WIFEXITED(wait_status) && fatal_signal(wait_status) != 0;
 }
 
 std::optional<int> parse_signal(std::string_view text) {

@@ -54,8 +54,8 @@ bool asks_to_end(int signal);
 // The signal that has ended a process with this wait status, or 0. A shell passes the death of its last
 // command on as the status 128 + N, which counts too for the signals that people send to end a job.
 int fatal_signal(int wait_status);
-// Whether the wait status is that of a fatal_signal(), or of a timeout(1) whose time has run out.
-bool is_interruption(int wait_status);
+// Whether the process has only exited with the status of a fatal_signal(), and was not killed itself.
+bool is_passed_on(int wait_status);
 
 // Parses "TERM", "SIGTERM", "RTMIN+1" (in upper or lower case) or a number. Returns nullopt if there is no
 // such signal.

@@ -66,6 +66,12 @@ Duration thread_processor_time() {
   return std::chrono::seconds(used.tv_sec) + Duration(used.tv_nsec);
 }
 
+Instant share_of(Instant deadline, std::size_t shares) {
+  if (deadline == k_never) return k_never;
+  const Instant now = BootClock::now();
+  return now + (deadline - now) / static_cast<Duration::rep>(shares);
+}
+
 int poll_timeout(Instant when) {
   if (when == k_never) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(when - BootClock::now()).count();

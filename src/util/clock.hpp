@@ -4,6 +4,7 @@
 #pragma once
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 
 struct itimerspec;
@@ -44,6 +45,10 @@ std::int64_t wall_us();  // the same in microseconds
 
 // The processor time that the calling thread has used.
 Duration thread_processor_time();
+
+// The deadline for the next of `shares` tries that have to end by `deadline`. The remaining time is split
+// evenly, so that a silent server leaves time for the others. Precondition: `shares` is not 0.
+Instant share_of(Instant deadline, std::size_t shares);
 
 // The time left until `when`, as a timeout for poll(2): rounded up to whole milliseconds, 0 if `when` has
 // passed, and -1 for k_never.

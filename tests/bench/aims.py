@@ -12,13 +12,13 @@ import setups
 from costs import Walls
 from processes import cpu_to_success
 from queues import Queue
-from readme import AIMS, AIMS_HEAD
+from readme import AIMS, HEAD
 from report import Report, text
 from server_time import server_times
 from tools import Bench, Tool
 from turns import compete
 
-KLOCK, FORMER = AIMS_HEAD[2:]
+KLOCK, FORMER = "klock", "former binary"
 TRUE = shutil.which("true")
 
 
@@ -67,11 +67,13 @@ class Run:
     def runs_and_handovers(self, tls_url: str) -> Iterator[Figure]:
         urls = {"default store": "local:", "Redis": self.bench.server.url, "Redis with TLS": tls_url}
         by_name = {"Redis by host name": f"redis://{host}:{self.bench.server.port}"} if (host := setups.name_of_loopback()) else {}
-        commands = {key: [*tool("run"), TRUE] for key, tool in (self.flock | self.tools(urls | by_name)).items()}
-        walls = Walls(self.bench, commands, self.count(30), 10, slow=[("Redis with TLS", FORMER)])
+        peers = {(name, KLOCK): self.bench.tools[name] for name in ("etcdctl", "redis-cli", "redis-py") if name in self.bench.tools}
+        commands = {key: [*tool("run"), TRUE] for key, tool in (self.flock | peers | self.tools(urls | by_name)).items()}
+        walls = Walls(self.bench, commands, self.count(30), 10, slow=[("Redis with TLS", FORMER), *peers])
         for key in commands:
             yield Figure(f"a run, {key[0]}", key[1], walls.ratio(key, ("flock", KLOCK)), walls.median(key))
-        gaps = self.gaps(self.flock | self.tools(urls | {"`local:/DIR`": self.bench.urls["klock local"]}), 1, 15)
+        etcd = {key: tool for key, tool in peers.items() if key[0] == "etcdctl"}  # The other peers poll.
+        gaps = self.gaps(self.flock | etcd | self.tools(urls | by_name | {"`local:/DIR`": self.bench.urls["klock local"]}), 1, 15)
         for (store, who), gap in gaps.items():
             yield Figure(f"hand-over, {store}", who, gap / gaps["flock", KLOCK], gap)
 
@@ -107,23 +109,25 @@ class Run:
                 yield Figure(f"processor time for {row} of 500 local readers", who, many / statistics.median(some), many)
 
     def postgres(self) -> Iterator[Figure]:
-        """The former binary takes no part, as it may not have this store."""
         with setups.postgres_server(self.bench) as url:
-            klock = self.tool(KLOCK, url)
-            commands = {KLOCK: [*klock("run"), TRUE], "floor": [setups.postgres_floor(self.bench, "postgres_floor"), url, TRUE]}
-            self.bench.output(*commands[KLOCK])  # creates the schema
+            self.bench.output(*self.tool(KLOCK, url)("run"), TRUE)  # creates the schema
+            # A klock before 0.2.0 refuses the URL.
+            klocks = {key: tool for key, tool in self.tools({"PostgreSQL": url}).items()
+                      if self.bench.start(*tool("run"), TRUE).wait() == 0}
+            commands = {who: [*tool("run"), TRUE] for (_, who), tool in klocks.items()}
+            commands["floor"] = [setups.postgres_floor(self.bench, "postgres_floor"), url, TRUE]
             walls = Walls(self.bench, commands, self.count(30), 3)
-            yield Figure("a run, PostgreSQL", KLOCK, walls.ratio(KLOCK, "floor"), walls.median(KLOCK))
+            for _, who in klocks:
+                yield Figure("a run, PostgreSQL", who, walls.ratio(who, "floor"), walls.median(who))
             if "etcdctl" not in self.bench.tools:
                 return
             floor = setups.postgres_floor(self.bench, "postgres_queue_floor")
-            tools = {("PostgreSQL", KLOCK): klock, ("PostgreSQL's floor", KLOCK): lambda name: [floor, url],
-                     ("etcdctl", KLOCK): self.bench.tools["etcdctl"]}
+            tools = {**klocks, ("PostgreSQL's floor", KLOCK): lambda name: [floor, url], ("etcdctl", KLOCK): self.bench.tools["etcdctl"]}
             for row, waiters, queues in (("1 waiter", 1, 12), ("8 waiters", 8, 3)):
                 gaps = self.gaps(tools, waiters, queues)
                 etcd = gaps.pop(("etcdctl", KLOCK))
-                for (store, _), gap in gaps.items():
-                    yield Figure(f"hand-over, {store}, {row}", KLOCK, gap / etcd, gap)
+                for (store, who), gap in gaps.items():
+                    yield Figure(f"hand-over, {store}, {row}", who, gap / etcd, gap)
 
     def measure(self) -> list[Figure]:
         with setups.tls_server(self.bench) as (server, ca):
@@ -140,5 +144,5 @@ def add_table(report: Report, figures: list[Figure], runs: int) -> None:
         ratio, value = (text(statistics.median(part)) for part in zip(*found))
         return f"{ratio} x {AIMS[row].base}, {value}{AIMS[row].unit}"
 
-    report.add("aims", f"the median of {runs} run{'s' * (runs > 1)}", list(AIMS_HEAD),
+    report.add("aims", f"the median of {runs} run{'s' * (runs > 1)}", [*HEAD, FORMER],
                [[row, aim.limit, cell(row, KLOCK), cell(row, FORMER)] for row, aim in AIMS.items()])

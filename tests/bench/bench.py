@@ -16,6 +16,9 @@ sys.path[:0] = [str(HERE.parent / "e2e"), str(HERE.parent / "support")]
 import aims  # noqa: E402
 import costs  # noqa: E402
 import growth  # noqa: E402
+import guest  # noqa: E402
+import job_records  # noqa: E402
+import keepers  # noqa: E402
 import latency  # noqa: E402
 import readers  # noqa: E402
 import readme  # noqa: E402
@@ -28,10 +31,10 @@ import turns  # noqa: E402
 from tools import Bench  # noqa: E402
 
 MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
-            "latency": latency.latency,
+            "latency": latency.latency, "keeper": keepers.keeper,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
             "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
-            "list": stores.list_, "history": stores.history}
+            "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest}
 
 
 def parse():
@@ -41,17 +44,17 @@ def parse():
     parser.add_argument("--no-peers", action="store_true", help="without etcdctl, redis-cli and redis-py")
     parser.add_argument("--json", metavar="FILE", help="write the figures there too")
     parser.add_argument("--readme", metavar="FILE", nargs="?", const="-",
-                        help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
-    parser.add_argument("--aims", action="store_true", help="measure the table of aims, and nothing else")
-    parser.add_argument("--runs", metavar="N", type=int, default=1, help="with --aims: take the median of N runs")
-    parser.add_argument("--beside", metavar="OLD_BINARY", help="with --aims: measure that klock too, in turns with ours")
+                        help="measure the table of tests/bench/README.md, and print it, or put it into FILE")
+    parser.add_argument("--aims", action="store_true", help="measure only the ratios of that table")
+    parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios: measure that klock too, in turns with ours")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
-    if (options.readme and options.no_peers) or (options.measures and (options.readme or options.aims)):
+    if (options.readme and (options.no_peers or options.aims)) or (options.measures and (options.readme or options.aims)):
         parser.error("--readme and --aims choose what is measured")
-    if (options.beside or options.runs != 1) and not options.aims:
-        parser.error("--runs and --beside need --aims")
+    if (options.beside or options.runs != 1) and not (options.aims or options.readme):
+        parser.error("--runs and --beside need --aims or --readme")
     if not os.access(options.klock, os.X_OK):
         parser.error(f"no klock at {options.klock}: build the preset release, or use --klock")
     return options
@@ -82,16 +85,16 @@ def main():
         most = resource.getrlimit(limit)[1]
         resource.setrlimit(limit, (most, most))
     figures = report.Report()
-    if options.aims:
+    if options.aims or options.readme:
         measure_aims(options, figures)
-    else:
+    if not options.aims:
         with new_bench(options) as bench:
             for measure in options.measures or (readme.MEASURES if options.readme else MEASURES):
                 MEASURES[measure](bench, figures)
     if options.json:
         pathlib.Path(options.json).write_text(json.dumps(figures.results, indent=1) + "\n", encoding="utf-8")
     if options.readme:
-        printed = (readme.aims_text if options.aims else readme.text)(figures.results)
+        printed = readme.text(figures.results)
         if options.readme == "-":
             print("\n" + printed)
         else:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The tables in tests/bench/README.md, and the headline figures that the main README takes from them."""
+"""The table in tests/bench/README.md, and the headline figures that the main README takes from them."""
 import datetime
 import os
 import pathlib
@@ -11,19 +11,14 @@ from typing import NamedTuple
 from report import text as number
 
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
-AIMS_BEGIN = "<!-- what follows is printed by tests/bench/bench.py --aims --readme -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("server", "wrap", "latency", "handover", "contend", "idle", "recovery", "growth")
-PEERS = ("etcdctl", "redis-cli", "redis-py")
-HEAD = ("what", "Redis", "local", "best other tool on a server", "flock(1)")
-COUNTS = ("1", "10", "100", "1,000")
-GROWTH_HEAD = ("N locks, or N waiters", *COUNTS)
-AIMS_HEAD = ("what", "aim", "klock", "former binary")
+MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs")
+HEAD = ("what", "aim", "figure")
 
 
 class Aim(NamedTuple):
-    """A row of the table of aims: the ratio to reach, what the ratio is taken against, and the unit of the figure itself."""
+    """A row that aims.py measures: the ratio to reach, what the ratio is taken against, and the unit of the figure itself."""
     limit: str = "-"
     base: str = "flock"
     unit: str = " ms"
@@ -36,6 +31,9 @@ AIMS = {
     "a run, Redis with TLS": Aim(),
     "a run, Redis by host name": Aim(),
     "a run, PostgreSQL": Aim("at most 1.25", "floor"),
+    "a run, etcdctl": Aim(),
+    "a run, redis-cli": Aim(),
+    "a run, redis-py": Aim(),
     "processor time over TLS, one authority": Aim("at most 1.15", "floor"),
     "processor time over TLS, the system's authorities": Aim("at most 1.3", "one authority"),
     "hand-over, flock": Aim(),
@@ -43,6 +41,8 @@ AIMS = {
     "hand-over, `local:/DIR`": Aim("at most 1.1"),
     "hand-over, Redis": Aim("at most 1.35"),
     "hand-over, Redis with TLS": Aim(),
+    "hand-over, Redis by host name": Aim(),
+    "hand-over, etcdctl": Aim(),
     "hand-over, PostgreSQL, 1 waiter": Aim("below 1", "etcdctl"),
     "hand-over, PostgreSQL, 8 waiters": Aim("below 1", "etcdctl"),
     "hand-over, PostgreSQL's floor, 1 waiter": Aim(base="etcdctl"),
@@ -55,119 +55,36 @@ AIMS = {
 }
 
 
-class Figure:
-    """A row of the table with the peers: a column of a measure. `who` are the words after the tool's name, for several figures of a
-    kind; `base`: the column that has the ratio, named "/flock" or after whatever else is the yardstick."""
+class Figure(NamedTuple):
+    """A row from another measure: a column of the rows whose first cell matches `who`, in the measure's order."""
+    measure: str
+    who: str
+    column: str
+    unit: str = ""
+    limit: str = "-"
 
-    def __init__(self, name, measure, column, unit="", base=None, who=("",), best=min, **where):
-        self.name, self.measure, self.column, self.unit, self.base = name, measure, column, unit, base
-        self.who, self.best, self.where = who, best, where
-
-    def row(self, results):
-        totals = {peer: sum(leading(row[self.column]) for row in self._rows(results, peer)) for peer in PEERS
-                  if self._rows(results, peer)}
-        best = self.best((peer for peer, total in totals.items() if total < float("inf")), key=totals.get, default=None)
-        neighbour = f"{best}: {self._cell(results, best)}" if best else "-"
-        return [self.name, self._cell(results, "klock redis"), self._cell(results, "klock local"), neighbour,
-                self._cell(results, "flock", ratio=False)]
-
-    def _rows(self, results, tool):
-        """One for each of `who`, or none."""
-        found = [row for who in self.who for row in results[self.measure]["rows"]
-                 if (tool + who) == next(iter(row.values())) and self.where.items() <= row.items()]
-        return found if len(found) == len(self.who) else []
-
-    def _cell(self, results, tool, ratio=True):
-        rows = self._rows(results, tool)
-        if not rows or "-" in [row[self.column] for row in rows]:
-            return "-"
-        values = "; ".join(number(row[self.column]) for row in rows) + self.unit
-        return f"{number(rows[0][self.base])} x {self.base[1:]}, {values}" if self.base and ratio else values
+    def cell(self, results: dict) -> str:
+        rows = [row for row in results[self.measure]["rows"] if re.search(self.who, next(iter(row.values())))]
+        return "; ".join(number(row[self.column]) for row in rows) + self.unit if rows else "-"
 
 
-def leading(value):
-    """The number that a cell begins with; what has none is worse than all."""
-    found = re.match(r"[\d.,]+", str(value))
-    return float(found[0].replace(",", "")) if found else float("inf")
-
-
-def of_holder_and_waiter(name, column, unit=""):
-    return Figure(name, "idle", column, unit, who=(" holder", " waiter"))
-
-
-FIGURES = (
-    Figure("`klock run x -- true`", "wrap", "median ms", " ms", "/flock"),
-    *(Figure(f"from the end of one command to the start of the next, {waiters}", "handover", "median ms", " ms", "/flock",
-             waiters=waiters.split()[0]) for waiters in ("1 waiter", "20 waiters", "100 waiters")),
-    Figure("... waiters served out of order, with 20", "handover", "overtaken", waiters="20"),
-    Figure("short commands per second, with 8 processes competing for one lock", "contend", "sections/s", "", "/flock", best=max),
-    Figure("the server's time for a lock and its release", "server", "µs", " µs", "/lean"),
-    Figure("commands of an idle waiter to the server in 15 s, a lease", "idle", "commands in 15 s", who=(" waiter",)),
-    of_holder_and_waiter("memory (PSS) of a holder, klock with its guard; of a waiter", "PSS MiB", " MiB"),
-    of_holder_and_waiter("CPU of an idle holder; of a waiter, a minute", "CPU ms/min", " ms"),
-    Figure("the locking tool is killed: both commands run at once for", "recovery", "both ran (worst)"),
-    Figure("... the next one starts after the old one's end within", "recovery", "next after the old one's end ms", " ms"),
-    Figure("the holder's host is gone, lease 4 s: the next one starts within", "recovery", "next after the kill ms", " ms",
-           who=(" host",)),
-    Figure("9 waiters killed: the tenth starts after the holder's end within", "recovery-waiters", "median ms", " ms", "/flock"),
-    Figure("5 waiters frozen: the sixth starts after the holder's end within", "recovery-frozen", "median ms", " ms"),
-)
-
-
-class Growth:
-    """A row of the table of growth."""
-
-    def __init__(self, name, measure, tool, column, unit="", base=None):
-        self.name, self.measure, self.tool, self.column, self.unit, self.base = name, measure, tool, column, unit, base
-
-    def row(self, results):
-        found = {tuple(row.values())[1]: row for row in results[self.measure]["rows"] if next(iter(row.values())) == self.tool}
-        return [self.name, *(self._cell(found[count]) if count in found else "-" for count in COUNTS)]
-
-    def _cell(self, row):
-        value = number(row[self.column]) + self.unit
-        return f"{number(row[self.base])} x flock, {value}" if self.base else value
-
-
-def growing():
-    for store in ("Redis", "local"):
-        tool = f"klock {store.lower()}"
-        yield Growth(f"{store}: `klock run x -- true` while N locks are held", "growth-locks", tool, "run ms", " ms", "/flock")
-        yield Growth(f"{store}: `klock status x` then", "growth-locks", tool, "status ms", " ms")
-        yield Growth(f"{store}: `klock list` then", "growth-locks", tool, "list ms", " ms")
-        if store == "Redis":
-            yield Growth("Redis: commands of each holder to the server in 15 s", "growth-locks", tool, "of each in 15 s")
-        yield Growth(f"{store}: from one command to the next with N waiters", "growth-waiters", tool, "median ms", " ms",
-                     "/flock")
-        yield Growth(f"{store}: memory (PSS) of a waiter", "growth-waiters", tool, "PSS MiB", " MiB")
-        if store == "Redis":
-            yield Growth("Redis: commands of each waiter to the server in 15 s", "growth-waiters", tool, "commands in 15 s")
-        yield Growth(f"{store}: CPU of a waiter, a minute", "growth-waiters", tool, "CPU ms/min", " ms")
-
-
-GROWTH = tuple(growing())
-
-
-class Table:
-    """A further table, with a row for each of `names` from one measure. `cells`: {heading: how to print it from a row}."""
-
-    def __init__(self, caption: str, measure: str, what: str, names: tuple[str, ...], cells: dict[str, str]) -> None:
-        self.caption, self.measure, self.names, self.cells = caption, measure, names, cells
-        self.head = (what, *cells)
-
-    def rows(self, results: dict) -> list[list[str]]:
-        found = {next(iter(row.values())): {column: number(value) for column, value in row.items()}
-                 for row in results[self.measure]["rows"]}
-        return [[name, *(cell.format_map(found[name]) if name in found else "-" for cell in self.cells.values())]
-                for name in self.names]
-
-
-TABLES = (
-    Table("What klock adds to a command when the servers are far away:", "latency", "store",
-          ("one server", "3 Sentinels", "Cluster of 3", "Redlock of 3"),
-          {"2 ms away": "{ms at 2 ms} ms", "30 ms away": "{ms at 30 ms} ms", "round trips before the command": "{round trips before}",
-           "round trips after it": "{round trips after}"}),
-)
+FIGURES = {
+    "memory on Redis: a holder with its guard; a waiter": Figure("idle", "klock redis", "PSS MiB", " MiB"),
+    "processor time in an idle minute on Redis: a holder; a waiter": Figure("idle", "klock redis", "CPU ms/min", " ms"),
+    "the same for etcdctl": Figure("idle", "etcdctl", "CPU ms/min", " ms"),
+    "two commands overlap after klock is killed, Redis": Figure("recovery", "klock redis$", "both ran (worst)", limit="never"),
+    "two commands overlap after etcdctl is killed": Figure("recovery", "etcdctl", "both ran (worst)"),
+    "delay by 5 frozen waiters, Redis": Figure("recovery-frozen", "klock redis", "median ms", " ms"),
+    "round trips before the command: one Redis; Sentinels; Cluster; Redlock": Figure("latency", "", "round trips before"),
+    "round trips after the command, likewise": Figure("latency", "", "round trips after"),
+    "processor time of a keeper in a minute: idle; 50 children; 5 steps a second": Figure("keeper", "", "CPU ms/min", " ms", "11; 113; 228"),
+    "files opened: `run`; `acquire` in a script of 1 s": Figure("files", "", "files opened", limit="20; 120"),
+    "PostgreSQL: logins a second of an idle waiter with `--one-of 0-7`": Figure("guest", "^1 x .*logins", "figure", limit="0"),
+    "PostgreSQL: connections of 100 waiters: `run`; `--one-of`; `--latest`; `wait`": Figure("guest", "^100 .*kept", "figure", "", "at most 12"),
+    "24 jobs of 0.5 s on a pool of four: PostgreSQL; Redis": Figure("guest", "^24 jobs", "figure", " s", "at most 1.25 x Redis"),
+    "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure", limit="at most 200"),
+    "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs", "at most 12"),
+}
 
 
 def markdown(head, rows):
@@ -195,28 +112,22 @@ def conditions():
             "Read the ratios; times are medians.")
 
 
-def text(results):
-    figures = markdown(HEAD, [figure.row(results) for figure in FIGURES])
-    further = (part for table in TABLES for part in (table.caption, markdown(table.head, table.rows(results))))
-    return "\n\n".join((BEGIN, conditions(), figures, "As the work grows:",
-                        markdown(GROWTH_HEAD, [row.row(results) for row in GROWTH]), *further, END))
-
-
-def aims_text(results: dict) -> str:
-    table = markdown(AIMS_HEAD, [list(row.values()) for row in results["aims"]["rows"]])
-    return "\n\n".join((AIMS_BEGIN, f"{conditions()} Each cell is {results['aims']['title']}.", table, END))
+def text(results: dict) -> str:
+    rows = [list(row.values())[:len(HEAD)] for row in results["aims"]["rows"]]
+    rows += [[name, figure.limit, figure.cell(results)] for name, figure in FIGURES.items()]
+    return "\n\n".join((BEGIN, conditions(), markdown(HEAD, rows), END))
 
 
 def headline(page: str) -> str:
-    """The figures of the main README, from a page that has the table of aims."""
+    """The figures of the main README, from a page that has the table."""
     def times(what: str) -> list[str]:
-        cells = (re.search(rf"^\| {what}, {setup} \|[^|]*\| [^|]*, ([^|]*) \|", page, re.M)
-                 for setup in ("default store", "Redis", "Redis with TLS", "flock"))
+        cells = (re.search(rf"^\| {what}, {setup}(?:, 1 waiter)? \|[^|]*\| [^|]*, ([^|]*) \|", page, re.M)
+                 for setup in ("flock", "default store", "Redis", "Redis by host name", "Redis with TLS", "PostgreSQL", "etcdctl"))
         return [cell[1] if cell else "-" for cell in cells]
 
-    return markdown(("", "klock, this host", "klock, Redis on loopback", "klock, Redis with TLS", "flock"),
+    return markdown(("servers on loopback", "flock", "this host", "Redis", "Redis by host name", "Redis with TLS", "PostgreSQL", "etcdctl"),
                     [["lock, run `true`, release", *times("a run")],
-                     ["from the end of one job to the start of the one that waited", *times("hand-over")]])
+                     ["from the end of one job to the start of the next", *times("hand-over")]])
 
 
 def put_into(path: pathlib.Path, printed: str) -> None:

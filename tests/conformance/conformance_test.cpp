@@ -137,7 +137,7 @@ TEST_P(StoreConformance, RecordOfTheNextHolderIsNotMine) {
 }
 
 TEST_P(LeaseConformance, ExpiredLeaseIsFreeAndLost) {
-  auto mine = session(milliseconds(200));
+  auto mine = session(stretched(milliseconds(500)));
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   auto other = session();

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# One test of ctest's for each file, and one for each mark of pytest.ini.
+# Each file has one test of ctest's for its quick cases, e2e.test_SUBJECT, and one for the others, e2e.deep_SUBJECT.
 
 # klock_e2e_test(NAME [what klock_test() takes] PYTEST ARGUMENT...)
 function(klock_e2e_test name)
@@ -25,32 +25,26 @@ endforeach()
 
 # A sanitizer makes a start of klock ten times slower, so each gets the files that show it something: where threads have
 # something to do, or where much is parsed and shown.
-if(KLOCK_SANITIZE STREQUAL "thread")
-  set(subjects guard if_unavailable lease redlock waiting)
-  set(marks "not heavy")
-elseif(KLOCK_SANITIZE)
+if(KLOCK_SANITIZE)
   set(subjects bad_input directory_faults flock_dialect foreign_locks modes settings shell_acquire stats terminal tls tree watch)
-  set(marks "not heavy")
-else()
-  set(subjects ${all_subjects})
-  list(REMOVE_ITEM subjects long_outage many_stops valgrind)  # all their tests are deep or heavy
-  set(marks "not heavy and not deep")
-  klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 6)
-  klock_e2e_test(upgrade DEEP COST 200 PYTEST all_stores/upgrade.py)
-  klock_e2e_test(on_postgres DEEP COST 100 ENVIRONMENT KLOCK_TEST_STORES=postgres
-                 PYTEST -m ${marks} -k postgres -p xdist.plugin --numprocesses 2 ${path_of_check_renew_release}
-                 ${path_of_force_release_modes} ${path_of_once} ${path_of_stats_results} ${path_of_frozen_writers})
-  # These start klock some 40,000 times, which the release does in half the time.
-  klock_e2e_test(heavy DEEP ALONE ENVIRONMENT KLOCK=${PROJECT_SOURCE_DIR}/build/release/klock PYTEST -m heavy)
-  set_tests_properties(e2e.heavy PROPERTIES FIXTURES_REQUIRED release)
+  if(KLOCK_SANITIZE STREQUAL "thread")
+    set(subjects guard if_unavailable lease redlock waiting)
+  endif()
+  foreach(subject IN LISTS subjects)
+    if(NOT subject IN_LIST all_subjects)
+      message(FATAL_ERROR "no folder has a test_${subject}.py")
+    endif()
+    klock_e2e_test(test_${subject} COST 100 PYTEST -m "not heavy" ${path_of_${subject}})
+  endforeach()
+  return()
 endif()
 
+file(STRINGS pytest.ini deep_folders REGEX "^deep_folders = ")
+separate_arguments(deep_folders)
 # These take longest. If one of them started late, it would finish alone.
-set(long_subjects every_store flock_hidden_locks latest one_of postgres_failures redlock script_steps shell_acquire unless)
-foreach(subject IN LISTS subjects)
-  if(NOT subject IN_LIST all_subjects)
-    message(FATAL_ERROR "no folder has a test_${subject}.py")
-  endif()
+set(long_subjects cluster every_store failover_advice flock_hidden_locks flock_stops keeper_guard latest long_outage one_of
+                  postgres_failures postgres_neighbours redlock script_steps sentinel)
+foreach(subject IN LISTS all_subjects)
   # The files of some folders mostly wait, and those of others mostly compute. An order by a hash mixes them.
   string(MD5 hash ${subject})
   string(SUBSTRING ${hash} 0 1 hash)
@@ -58,5 +52,23 @@ foreach(subject IN LISTS subjects)
   if(subject IN_LIST long_subjects)
     set(cost 100)
   endif()
-  klock_e2e_test(test_${subject} COST ${cost} PYTEST -m ${marks} ${path_of_${subject}})
+  set(path ${path_of_${subject}})
+  get_filename_component(folder ${path} DIRECTORY)
+  file(STRINGS ${path} has_deep_mark REGEX "^pytestmark = .*pytest.mark.(deep|heavy)")
+  # tests/run does not even load a file that is deep as a whole, as the modules that it imports may be missing.
+  if(folder IN_LIST deep_folders OR has_deep_mark)
+    klock_e2e_test(deep_${subject} DEEP COST ${cost} PYTEST -m "not heavy" ${path})
+  else()
+    klock_e2e_test(test_${subject} COST ${cost} PYTEST -m "not heavy and not deep" ${path})
+    klock_e2e_test(deep_${subject} DEEP COST ${cost} PYTEST -m "not heavy and deep" ${path})
+  endif()
 endforeach()
+
+foreach(subject check_renew_release force_release_modes frozen_writers once stats_results)
+  klock_e2e_test(${subject}_on_postgres DEEP COST 50 ENVIRONMENT KLOCK_TEST_STORES=postgres
+                 PYTEST -k "postgres and not heavy" "${path_of_${subject}}")
+endforeach()
+klock_e2e_test(upgrade DEEP COST 300 PYTEST all_stores/upgrade.py)
+# These start klock some 40,000 times, which the release does in half the time.
+klock_e2e_test(heavy DEEP ALONE ENVIRONMENT KLOCK=${PROJECT_SOURCE_DIR}/build/release/klock PYTEST -m heavy)
+set_tests_properties(e2e.heavy PROPERTIES FIXTURES_REQUIRED release)

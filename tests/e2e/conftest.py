@@ -16,12 +16,23 @@ import pytest
 from postgres import PgBouncer, Postgres, Standby
 from support.hosts import Host
 from support.mounts import need_mount_namespace
-from support.proc import marked, wait_until
+from support.proc import leave_terminal, marked, wait_until
 from support.runner import NOBODY, Klock, give_away
 from support.sections import Sections
 from support.servers import RedisServer
 
 HERE = pathlib.Path(__file__).parent
+
+pytest_plugins = ["support.depth"]
+
+
+def pytest_configure():
+    leave_terminal()
+    os.umask(0o022)
+    # nohup(1) and a shell's & leave these ignored, which our children would inherit. A handler is not inherited.
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
 
 
 def pytest_collection_finish():
@@ -130,20 +141,31 @@ def make_klock(klock_path, tmp_path, request, make_redis, postgres_servers):  # 
             wait_until(lambda: not marked(mark), what=f"nothing left over, now {left}")
     finally:
         for process in marked(mark):
-            os.kill(process.pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process.pid, signal.SIGKILL)
+
+
+@pytest.fixture(scope="session")
+def preload(tmp_path_factory):
+    """preload(source) -> the environment of a program that loads this C file, whose path begins at tests/."""
+
+    @functools.cache
+    def make(source):
+        library = tmp_path_factory.mktemp("preload") / "library.so"
+        subprocess.run(["cc", "-O1", "-Wall", "-shared", "-fPIC", "-o", library, HERE.parent / source], check=True)
+        return {"LD_PRELOAD": str(library), "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+
+    return make
 
 
 @pytest.fixture
-def wrong_clock(tmp_path):
+def wrong_clock(preload, tmp_path):
     """wrong_clock(seconds) -> the environment of a program whose wall clock is ahead by that."""
-    library = tmp_path / "clock.so"
-    subprocess.run(["cc", "-O1", "-Wall", "-shared", "-fPIC", "-o", library, HERE.parent / "fault/clock.c"], check=True)
 
     def ahead(seconds):
         step = tmp_path / f"step{seconds}"
         step.write_bytes(struct.pack("q", seconds))
-        sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-        return {"LD_PRELOAD": str(library), "KLOCK_FAULT_CLOCK": str(step), "ASAN_OPTIONS": sanitizer}
+        return {**preload("fault/clock.c"), "KLOCK_FAULT_CLOCK": str(step)}
 
     return ahead
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 # The fault test (fault.py), and that it finds what it is made for.
 enable_language(C)
-find_program(KLOCK_PATCH patch REQUIRED)
 
 add_executable(klock_fault_job job.c)
 set_target_properties(klock_fault_job PROPERTIES C_STANDARD 11 COMPILE_OPTIONS "-O1;-Wall;-Wextra;-Werror")
@@ -43,7 +42,7 @@ function(klock_fault_bug name source store)
   set(original ${PROJECT_SOURCE_DIR}/src/${source})
   set(patch ${CMAKE_CURRENT_SOURCE_DIR}/bugs/${name}.patch)
   add_custom_command(OUTPUT ${patched} DEPENDS ${original} ${patch}
-                     COMMAND ${KLOCK_PATCH} --quiet --output=${patched} ${original} ${patch})
+                     COMMAND patch --quiet --output=${patched} ${original} ${patch})
   add_executable(klock_bug_${name} EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
   add_dependencies(klock_bugs klock_bug_${name})
   target_precompile_headers(klock_bug_${name} REUSE_FROM klock_test_headers)

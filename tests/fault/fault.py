@@ -42,7 +42,7 @@ from replicated import Cluster, Sentinel  # noqa: E402
 from row import freeze_a_row  # noqa: E402
 from storm import Storm  # noqa: E402
 from stores import Direct, Distant, Local  # noqa: E402
-from support.proc import marked, wait_until  # noqa: E402
+from support.proc import leave_terminal, marked, wait_until  # noqa: E402
 from support.runner import Klock  # noqa: E402
 from users import Users  # noqa: E402
 
@@ -204,6 +204,7 @@ def main():
     options = parser.parse_args()
     # Nothing frozen may stay behind.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    leave_terminal()
     os.umask(0o022)  # for a second user
     directory = tempfile.mkdtemp(prefix="klock-fault-")
     test = None

@@ -20,12 +20,12 @@ from support.servers import RedisServer
 from host_proxies import HostProxies
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
-# What lasts, and is bounded: the last fence of each name, the log, statistics, and the index of names; for a minute the
-# wishes of administrators.
 LONGEST_PLACE_MS = 40_000
 # Longer than a renewal may take; shorter than half of each lease, so that something can be acquired.
 SLOW_MS = 450
-LASTING = (":newest", ":fence", "events", "groups", "index", "stats", ":requests")
+# What lasts, and is bounded: the last fence of each name, the log, statistics, the records of jobs, and the index of names;
+# for a minute the wishes of administrators.
+LASTING = (":jobs", ":newest", ":fence", "events", "groups", "index", "stats", ":requests")
 
 
 class Store:

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "fuzz/fuzz.hpp"
 #include "lease/event_json.hpp"
-#include "output/event_text.hpp"
+#include "output/log/event_text.hpp"
 
 #include <string>
 

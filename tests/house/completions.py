@@ -17,8 +17,8 @@ COMPLETIONS = surfaces.ROOT / "completions"
 FILES = {"bash": "klock.bash", "zsh": "_klock", "fish": "klock.fish"}
 # Accepted everywhere, but offered only where they mean something.
 NOT_OFFERED = {
-    "--json": {"run", "flock", "acquire", "renew", "check", "release", "wait", "watch", "force-release", "completion"},
-    "--key": {"flock", "list", "watch", "stats", "doctor", "completion"},
+    "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "completion"},
+    "--key": {"flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
 }
 
 ASK_BASH = r"""
@@ -100,6 +100,8 @@ def check_words(found, env):
         for line in ("klock run nig", "klock run -w 5 nig", "klock status nig", "klock force-release -y nig",
                      "klock acquire --slots 3 nig", "klock release --token 0 nig", "klock wait nig"):
             expect(found, shell, line, ask(line, env), names)
+        for line in "klock pause ende", "klock jobs ende":
+            expect(found, shell, line, ask(line, env), {"ended1", "ended2"})
         expect(found, shell, "klock ", ask("klock ", env), set(surfaces.SUBCOMMANDS))
         expect(found, shell, "klock once ", ask("klock once ", env), {"show", "clear"})
         expect(found, shell, "klock once show nig", ask("klock once show nig", env), names)
@@ -173,6 +175,8 @@ def main():
         os.mkdir(f"{scratch}/bin")
         os.symlink(KLOCK, f"{scratch}/bin/klock")
         env = environment(f"local:{scratch}/locks", scratch)
+        for name in "ended1", "ended2":
+            subprocess.run([KLOCK, "run", name, "true"], env=env, check=True)
         holders = []
         try:
             for name in ("nightly", "night:a", "backup@db1:full"):

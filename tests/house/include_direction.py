@@ -40,12 +40,13 @@ BELOW = {
 LAYERS = {
     "util": ["text", ".", "threads", "files"],
     "config": ["values", "url", "."],
-    "output": [".", "statistics", "watch"],
+    "lease": [".", "jobs"],
+    "output": [".", "log", "statistics", "jobs", "watch"],
     "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
     "store/rules": [".", "driver"],
     "store/postgres": ["wire", "sql", "doctor", "."],
-    "app": [".", "lookup", "compat", "nesting", "acquire", "keeper", "script", "run", "flock"],
+    "app": ["settings", ".", "stop", "wait", "lookup", "jobs", "compat", "nesting", "acquire", "keeper", "script", "run", "flock", "dry_run"],
 }
 
 # The room and the layer of each folder.

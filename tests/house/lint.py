@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""shellcheck on the scripts, pyflakes on Python."""
+"""shellcheck on the scripts, pyflakes on Python, and mypy on the Python outside tests/."""
 
 import subprocess
 import sys
@@ -9,8 +9,8 @@ import surfaces
 
 def written_in(suffix, *interpreters):
     """Files of the tree (not of build/) that have the suffix, or whose first line names one of the interpreters."""
-    directories = ("completions", "packaging", "tests", ".ci")
-    files = [path for name in directories for path in sorted((surfaces.ROOT / name).rglob("*")) if path.is_file()]
+    tops = [top for top in sorted(surfaces.ROOT.iterdir()) if top.name not in ("build", ".git")]
+    files = [path for top in tops for path in (top, *sorted(top.rglob("*"))) if path.is_file()]
     return [path for path in files if path.suffix == suffix or path.read_bytes().split(b"\n")[0].endswith(interpreters)]
 
 
@@ -19,6 +19,8 @@ def main():
     assert surfaces.ROOT / "tests/run" in scripts and surfaces.ROOT / "tests/package/clean_root" in python
     checks = [["shellcheck", "--shell=bash", "--external-sources", f"--source-path={surfaces.ROOT}", path] for path in scripts]
     checks += [[sys.executable, "-m", "pyflakes", *python]]
+    checks += [[sys.executable, "-m", "mypy", "--strict", f"--cache-dir={surfaces.ROOT}/build/mypy", path]
+               for path in python if surfaces.ROOT / "tests" not in path.parents]
     failed = False
     for check in checks:
         ran = subprocess.run(check, capture_output=True, text=True, timeout=300)

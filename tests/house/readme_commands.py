@@ -21,13 +21,15 @@ from support.servers import RedisServer  # noqa: E402
 
 MOST_LINES = 120
 VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
-           r"(\d+(ms|[smhd]))+\b": "TIME", r"\d+": "N"}
+           r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
+           r"(?<=\S) +": " ", r"\++": "+"}
 
 # Commands that take too long for this test: the file that runs each, and its words there.
 ELSEWHERE = {
     "packaging/quickstart": ("tests/package/packages.py", 'said_by("packaging/quickstart")'),
     "sudo cmake --install build/release": ("tests/package/packages.py", '"cmake", "--install", "build/release"'),
     "packaging/make-packages build/packages": ("tests/package/packages.py", 'said_by(TOP / "packaging/make-packages"'),
+    "cmake -B build && cmake --build build && sudo cmake --install build": ("tests/package/plain_build.py", '"cmake", "--install"'),
     "man klock": ("tests/package/packages.py", '"man", "klock"'),
     "tests/run": (".ci/run", "\ntests/run\n"),
 }
@@ -45,11 +47,11 @@ def bare(line):
 
 
 def commands(text):
-    """All that the README has: each line of a block except output and settings, and what calls klock in backquotes."""
+    """All that the README has: each line of a block except output and settings, and what calls klock, man or cmake in backquotes."""
     lines = []
     for block in re.findall(r"(?<=\n\n)(?:    .*\n)+|(?<=\n```sh\n)(?:[^`].*\n)+", text):
         lines += re.findall(r"^ *(\$ .*)" if block.lstrip().startswith("$") else r"^ *(?!\w+=\S*$|#)(\S.*)", block, re.M)
-    lines += [span for span in re.findall(r"`([^`\n]+)`", text) if re.search(r"(?<![\w/])klock |^man ", span)]
+    lines += [span for span in re.findall(r"`([^`\n]+)`", text) if re.search(r"(?<![\w/])klock |^man |^packaging/|cmake ", span)]
     return set(map(bare, lines)) - {"klock flock"}  # the name of a subcommand
 
 
@@ -59,7 +61,7 @@ class Reader:
     def __init__(self, directory, url, database_url):
         self.directory, self.url, self.jobs, self.typed = directory, url, [], set()
         self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
-                    "KLOCK_CONFIG": f"{directory}/etc/klock.toml", "DATABASE_URL": database_url}
+                    "KLOCK_CONFIG": f"{directory}/klock.toml", "DATABASE_URL": database_url}
         for name in ("import", "sync", "report", "job", "manage"):
             script = directory / (name + (".py" if name == "manage" else ".sh"))
             script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
@@ -67,9 +69,12 @@ class Reader:
 
     def start(self, line):
         self.typed.add(bare(line))
-        for shown, ours in (("sudo ", ""), ("/etc/klock", "etc"), ("/var/lock", "."), ("redis://redis.example.com", self.url)):
+        for shown, ours in (("sudo ", ""), ("/var/lock", ".")):
             line = line.replace(shown, ours)
-        self.jobs.append(subprocess.Popen(["sh", "-c", line], cwd=self.directory, env=self.env, text=True,
+        script = self.directory / f"line{len(self.jobs)}"  # A line may call its own script.
+        script.write_text(f"#!/bin/sh\n{line}\n")
+        script.chmod(0o755)
+        self.jobs.append(subprocess.Popen([script], cwd=self.directory, env=self.env, text=True,
                                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
         return self.jobs[-1]
 
@@ -83,10 +88,14 @@ class Reader:
 
 
 def set_up(reader, text):
-    for line in re.findall(r"^    (.*/etc/klock.*|klock .*)$", text, re.M):
-        output, status = reader.run(line)
-        if status not in ((0, 1) if "doctor" in line else (0,)):  # a server that has just started gets a warning
-            yield f"{line}: {output}"
+    """The configuration, and the night before the examples."""
+    (configuration,) = re.findall(r"```toml\n(.*?)```", text, re.S)
+    (reader.directory / "klock.toml").write_text(configuration.replace("redis://redis.example.com", reader.url))
+    output, status = reader.run("klock doctor")
+    if status not in (0, 1):  # a server that has just started gets a warning
+        yield f"klock doctor: {output}"
+    yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){5}(.*)$", text, re.M))
+    reader.run("klock run --expect 1ms backup true; klock run backup false")
 
 
 def terminal(reader, text):
@@ -100,12 +109,14 @@ def terminal(reader, text):
             yield f"{line} prints:\n{output}"
 
 
-def silent_lines(reader, text):
-    crontab = re.findall(r"^    (?:[\d*/]+ ){5}(.*)$", text, re.M)
-    table = re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M)
-    for line in crontab + table:
+def silent_lines(reader, lines):
+    for line in lines:
         if (end := reader.run(line.replace("\\", ""))) != ("", 0):
             yield f"{line}: {end}"
+
+
+def other_tools(reader, text):
+    yield from silent_lines(reader, re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M))
     if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 6, 1]:
         yield f"the jobs ran {runs} times"
 
@@ -131,7 +142,7 @@ def faults(text):
         server = RedisServer(pathlib.Path(scratch))
         reader = Reader(pathlib.Path(scratch), server.url, database.url)
         try:
-            return [*found, *set_up(reader, text), *terminal(reader, text), *silent_lines(reader, text),
+            return [*found, *set_up(reader, text), *terminal(reader, text), *other_tools(reader, text),
                     *in_sentences(reader, text), *left_out(reader, text)]
         finally:
             for job in reader.jobs:

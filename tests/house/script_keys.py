@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: MIT
 """Scripts touch no key that is not in KEYS: a Cluster sends them by these, and ACLs are checked by these.
 
-In src/store/redis/scripts the key of each redis.call() and redis.pcall() is KEYS[n], one of the names that common.lua and
-log.lua give to KEYS, or a parameter or local variable that stands for one of these; it is never put together.
+In src/store/redis/scripts the key of each redis.call() and redis.pcall() is KEYS[n], one of the names that keys.lua
+gives to KEYS, or a parameter or local variable that stands for one of these; it is never put together.
 """
 import re
 import sys

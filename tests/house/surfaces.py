@@ -10,7 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 SUBCOMMANDS = (
     "run", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
-    "once", "doctor", "completion"
+    "jobs", "pause", "resume", "once", "doctor", "completion"
 )
 
 
@@ -78,7 +78,7 @@ def table_rows(text):
 def readme_options(text):
     """Those in its klock commands, and those that stand alone in backquotes."""
     quoted = re.findall(r"(?<![\w/])klock [a-z][^`#\n]*|`-[^`]*`", text)
-    return {option for words in quoted for option in parse_spec(words)}
+    return {option for words in quoted for option in parse_spec(words.partition(" -- ")[0])}
 
 
 def header_statuses():

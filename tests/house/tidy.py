@@ -26,7 +26,8 @@ def batches(build):
         files = sorted(left & {pathlib.Path(name).resolve() for name in included or [entry["file"]]})
         left -= set(files)
         if files:
-            found.append((files, [word for word in shlex.split(entry["command"]) if word.startswith(("-I", "-D", "-std"))]))
+            words = shlex.split(entry["command"].replace("-isystem ", "-isystem"))
+            found.append((files, [word for word in words if word.startswith(("-I", "-isystem", "-D", "-std"))]))
     # The fuzz tests belong to another build.
     of_tests = next(options for files, options in found if surfaces.ROOT / "tests/unit" in files[0].parents)
     return found + [([path], of_tests) for path in sorted(left)]

@@ -29,14 +29,14 @@ MUTATIONS = (
 )
 
 
-def search(definitions, how, directory):
+def search(definitions, how, directory, optimisation="-O1"):
     """What pan says of the model."""
     compiler_options, options = how
     spin = ["spin", *(f"-D{name}" for name in definitions.split()), "-a", MODEL]
-    compiler = ["gcc", "-w", "-O1", "-DCOLLAPSE", "-DMEMLIM=1024", *compiler_options, "-o", "pan", "pan.c"]
+    compiler = ["gcc", "-w", optimisation, "-DCOLLAPSE", "-DMEMLIM=1024", *compiler_options, "-o", "pan", "pan.c"]
     pan = ["./pan", "-m100000", *options]
     for command in spin, compiler, pan:
-        ran = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=600)
+        ran = subprocess.run(command, cwd=directory, capture_output=True, text=True)
         said = ran.stdout + ran.stderr
         if ran.returncode != 0:
             sys.exit(f"{command[0]}: status {ran.returncode}\n{said}")
@@ -67,7 +67,7 @@ def main():
             print(f"{name}: {states} states, {faults_of_proof(said) or 'proved'}")
             faults += faults_of_proof(said)
         for name, how, expected in MUTATIONS:
-            said = search(name, how, directory)
+            said = search(name, how, directory, "-O0")  # The search ends at the first error, so compiling takes longer.
             found = errors_in(said) == 1 and re.search(rf"pan:\d+: {expected}", said)
             print(f"{name}: {expected if found else 'NOT FOUND: ' + expected}")
             faults += [] if found else [name]

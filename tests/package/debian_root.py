@@ -9,10 +9,11 @@ import tempfile
 
 from root import BUILD, Root
 
-SUITE = "bookworm"
+SUITES = {"12": "bookworm", "13": "trixie"}
+KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 # For tmpfiles.d and to verify units; and where somebody may become another user.
 PACKAGES = "systemd,util-linux,passwd"
-SOURCES = "$(ORIGIN) $(RELEASE) $(COMPONENT) $(CREATED_BY) $(REPO_URI)"
+SOURCES = "$(ORIGIN) $(CODENAME) $(COMPONENT) $(CREATED_BY) $(REPO_URI)"
 # How this machine gets to its mirror, and whether that may be an old one.
 APT_OPTIONS = re.compile(r"Acquire::(https?::Proxy\S*|Check-\S+) .*")
 
@@ -21,39 +22,43 @@ def lines_of(*command):
     return subprocess.run(command, check=True, capture_output=True, text=True, timeout=300).stdout.splitlines()
 
 
-def apt_sources():
-    """In the form of sources.list."""
+def apt_sources(suite):
+    """In the form of sources.list: this machine's mirrors of Debian, with `suite` in place of its own."""
 
     def look():
         for line in lines_of("apt-get", "indextargets", "--format", SOURCES):
             words = line.split()
-            if words[:1] == ["Debian"] and words[1].startswith(SUITE) and words[2:4] == ["main", "Packages"]:
-                yield f"deb {words[4]} {words[1]} main"
+            if words[:1] == ["Debian"] and words[2:4] == ["main", "Packages"]:
+                yield f"deb [signed-by={KEYRING}] {words[4]} {re.sub('^[a-z]+', suite, words[1])} main"
 
     found = sorted(set(look()))
     if not found:  # whose they are is known once their lists are there
         subprocess.run(["apt-get", "-q", "update"], check=True, stdout=subprocess.DEVNULL, timeout=300)
         found = sorted(set(look()))
     if not found:
-        sys.exit(f"apt knows no source of Debian {SUITE}")
+        sys.exit("apt knows no source of Debian")
     return "\n".join(found) + "\n"
 
 
-def tarball():
+def tarball(suite):
     """The root as it is at first."""
-    kept = BUILD / f"debian-root-{SUITE}.tar"
+    kept = BUILD / f"debian-root-{suite}.tar"
     if kept.exists():
         return kept
     with tempfile.TemporaryDirectory(dir=BUILD) as directory:
         made, sources = pathlib.Path(directory) / "root.tar", pathlib.Path(directory) / "sources.list"
-        sources.write_text(apt_sources())
+        sources.write_text(apt_sources(suite))
         options = [f"--aptopt={line}" for line in lines_of("apt-config", "dump") if APT_OPTIONS.match(line)]
-        command = ["mmdebstrap", "--quiet", "--variant=minbase", f"--include={PACKAGES}", *options, SUITE, made, sources]
+        command = ["mmdebstrap", "--quiet", "--variant=minbase", f"--include={PACKAGES}", *options, suite, made, sources]
         subprocess.run(command, check=True, stdin=subprocess.DEVNULL, timeout=900)
         made.rename(kept)
     return kept
 
 
 class DebianRoot(Root):
+    def __init__(self, version="12", kept_at=None):
+        super().__init__(kept_at)
+        self.suite = SUITES[version]
+
     def fill(self):
-        subprocess.run(["tar", "-xf", tarball(), "-C", self.path, "--exclude=./dev/*"], check=True, timeout=300)
+        subprocess.run(["tar", "-xf", tarball(self.suite), "-C", self.path, "--exclude=./dev/*"], check=True, timeout=300)

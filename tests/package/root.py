@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A root to install and run things in. Needs root, and nothing of it outlives the process that made it.
+"""A root to install and run things in. Needs root, and no process in it outlives the one that made it.
 
 What runs in it has namespaces of its own for processes and mounts: when run() ends the kernel has ended and unmounted all of it.
 """
@@ -29,23 +29,29 @@ def need_root():
 
 
 class Root:
-    """A subclass has fill()."""
+    """A subclass has fill(). A root with `kept_at` stays in that directory, and is filled only if that is empty."""
+
+    def __init__(self, kept_at=None):
+        self.kept_at = kept_at
 
     def __enter__(self):
         need_root()
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # not without cleaning up
         BUILD.mkdir(exist_ok=True)
-        self.path = pathlib.Path(tempfile.mkdtemp(prefix="root-", dir=BUILD))
-        self.path.chmod(0o755)
+        self.path = pathlib.Path(self.kept_at or tempfile.mkdtemp(prefix="root-", dir=BUILD)).resolve()
+        self.path.mkdir(exist_ok=True)
         self.processes = []
-        self.fill()
+        if not any(self.path.iterdir()):
+            self.path.chmod(0o755)
+            self.fill()
         return self
 
     def __exit__(self, *_):
         for process in self.processes:
             process.kill()
             process.wait()
-        shutil.rmtree(self.path)
+        if not self.kept_at:
+            shutil.rmtree(self.path)
 
     def file(self, name):
         return self.path / name.lstrip("/")

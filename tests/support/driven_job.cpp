@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -104,6 +105,9 @@ DrivenJob::DrivenJob(const std::vector<std::string>& settings, const std::vector
   main_ = fork();
   if (main_ == 0) {
     close_range(3, ~0U, CLOSE_RANGE_CLOEXEC);  // what this test was started with is no part of it
+    // Nor are the user's terminal and the signals that nohup(1) or a shell's & have left ignored.
+    ioctl(open("/dev/tty", O_RDONLY | O_CLOEXEC), TIOCNOTTY);
+    for (const int number : {SIGHUP, SIGINT, SIGQUIT}) ::signal(number, SIG_DFL);
     if (before_exec) before_exec();
     execv(argv[0], argv.data());
     _exit(99);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/fallback.hpp"
 
+#include "app/acquire/late_marker.hpp"
 #include "lease/event.hpp"
 #include "output/human_time.hpp"
 
@@ -29,22 +30,6 @@ void warn_of_other_file(const Context& context, const Claim& claim, const Busy& 
                          context.store->describe(), "put the file on the shared volume, or use klock run"));
 }
 
-// The store does not know of a job that has fallen back during an outage, and that still runs.
-void warn_of_local_holder(const Context& context, const Claim& claim) {
-  if (context.settings.if_unavailable.value != IfUnavailable::local ||
-      context.store->capabilities().host_only)
-    return;
-  const auto state = open_fallback_store(context, Fallback::local)->inspect(claim.lock, k_never, {});
-  if (!state || state->occupancy != Occupancy::held || state->holders.empty() ||
-      is_among(state->holders, ancestor_tokens()) ||
-      (claim.mode != Mode::exclusive && state->mode != Mode::exclusive))
-    return;
-  context.say.tell(about(claim.lock.as_typed(),
-                         "warning: this runs beside " + describe_process(state->holders.front().who) +
-                             ", which has only the lock of this host",
-                         context.store->describe(), "to rule that out, use --if-unavailable wait"));
-}
-
 }  // namespace
 
 Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
@@ -52,12 +37,13 @@ Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
   claims_ = std::move(claims);
   since_ = BootClock::now();
   auto acquisition = acquire();
-  if (is_display_only_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
-    if (acquisition) warn_of_other_file(context_, first(), std::get<Busy>(*acquisition));
+  // The other lock knows nothing of a pause or a cooldown.
+  const Busy* const busy = acquisition ? std::get_if<Busy>(&*acquisition) : nullptr;
+  if (is_display_only_ && (!acquisition || (busy != nullptr && !busy->pause && !busy->cooldown))) {
+    if (busy != nullptr) warn_of_other_file(context_, first(), *busy);
     use(Fallback::unlocked);
     return acquire();
   }
-  if (acquisition && std::holds_alternative<Lease>(*acquisition)) warn_of_local_holder(context_, first());
   if (!acquisition && fall_back(acquisition.error())) acquisition = acquire();
   if (acquisition && !std::holds_alternative<Lease>(*acquisition)) end("nothing was acquired");
   return acquisition;
@@ -83,6 +69,10 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
       return false;
     };
   }
+  if (first().once && context().store->capabilities().leases)
+    policy.await_marker = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
+      return await_late_marker(*context().store, first(), limit, deadline, interrupt);
+    };
   policy.on_away = [this](const Error& error) {
     away_ = true;
     since_ = BootClock::now();

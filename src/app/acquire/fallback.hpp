@@ -39,7 +39,7 @@ class FallbackPolicy {
 
   // Call this from the `acquire` callback. It tells `policy` whether a fallback is available, and installs
   // the callbacks that report and log an outage of the store. With --on-gone reclaim and a store with leases,
-  // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free.
+  // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free; with --once, WaitPolicy::await_marker.
   void observe(WaitPolicy& policy);
 
   // Rules a fallback out from now on. `why` becomes the hint of the store's error.

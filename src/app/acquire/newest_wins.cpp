@@ -15,6 +15,8 @@ namespace klock {
 namespace {
 
 constexpr Duration k_newest_poll = Milliseconds(500);
+// For this long even an offline waiter polls, as the runs ahead may be older ones that are about to leave.
+constexpr Duration k_burst_time = std::chrono::seconds(2);
 constexpr Duration k_usual_answer_time = Milliseconds(500);
 constexpr std::string_view k_replaced_by = "replaced by ";
 
@@ -82,10 +84,13 @@ class NewestWins::Waiter final : public Acquisition {
     const Instant asked_at = BootClock::now();
     KLOCK_TRY(outcome, inner_->attempt(enqueue, deadline, interrupt));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
+      if (busy->pause) return outcome;
       const bool is_new = std::exchange(state_, State::queued) != State::queued;
       if (is_new && claim_.lock.key == run_.claim_.lock.key) run_.note_place(asked_at, deadline, interrupt);
       if (enqueue && (is_due || is_new)) run_.warn_once(run_.replace_holder(deadline, interrupt));
-      busy->retry_at = std::min(busy->retry_at, run_.next_check_);
+      if (is_new) burst_end_ = BootClock::now() + k_burst_time;
+      if (!busy->is_offline || run_.next_check_ < burst_end_)
+        busy->retry_at = std::min(busy->retry_at, run_.next_check_);
     } else if (const auto* lease = std::get_if<Lease>(&outcome)) {
       // This check decides. A newer run that has had the lock before us has recorded itself before that, and
       // one that records itself after this check gets the lock after us.
@@ -99,6 +104,7 @@ class NewestWins::Waiter final : public Acquisition {
   NewestWins& run_;
   const Claim claim_;
   const std::unique_ptr<Acquisition> inner_;
+  Instant burst_end_{};
   enum class State { outside, queued, holding } state_ = State::outside;
 };
 
@@ -207,7 +213,7 @@ Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
     return !holder.who.replaceable || holder.cooldown || holder.stop || holder.fence == 0 ||
            holder.id == claim_.token.id() || (holder.held && *holder.held < waited);
   });
-  if (state.holders.empty()) return {};
+  if (state.holders.empty() || state.pause) return {};
   KLOCK_CHECK(check(deadline, interrupt));
   if (superseded_) return {};
   const EvictionRequest request{claim_.lock,

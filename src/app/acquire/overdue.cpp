@@ -45,7 +45,7 @@ bool Overdue::check(const Context& context, const Claim& claim, Busy& busy, Inte
     state.lock = claim.lock;
     if (check(context, state, claim.mode)) return true;
   }
-  busy.retry_at = std::min(busy.retry_at, next_check_);
+  if (!busy.is_offline) busy.retry_at = std::min(busy.retry_at, next_check_);
   return false;
 }
 

@@ -14,8 +14,9 @@ namespace klock {
 // thread only.
 class Overdue {
  public:
-  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, lowers `busy.retry_at` to next_check(). If
-  // the lock may have several holders, blocks while it asks the store for all of them.
+  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, lowers `busy.retry_at` to next_check(),
+  // unless the waiter is offline. If the lock may have several holders, blocks while it asks the store for
+  // all of them.
   bool check(const Context& context, const Claim& claim, Busy& busy, Interrupt interrupt);
 
   // Whether `state` has an overdue hold that keeps out a claim in `mode`. If not, next_check() is the

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/pool.hpp"
 
-#include "app/waiting.hpp"
+#include "app/wait/waiting.hpp"
 #include "util/random.hpp"
 
 #include <algorithm>
@@ -64,7 +64,11 @@ class Pool::Waiter final : public Acquisition {
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
     request_time_ = deadline - BootClock::now();
     interrupt_ = interrupt;
+    if (is_offline()) make_places_due();  // one login serves them all
     auto end = try_all(enqueue);
+    // A pause of its items may have cost us every place.
+    while (enqueue && end && !*end && places_.empty() && !pause_) end = try_all(true);
+    if (end && !*end && pause_) return Busy{.pause = pause_};
     if (end) return *end ? **std::move(end) : Attempt(describe_busy());
     if (is_raised(interrupt)) return Interrupted{};
     return fail(std::move(end).error());
@@ -75,7 +79,7 @@ class Pool::Waiter final : public Acquisition {
     do {
       Place& place = places_[turns_++ % places_.size()];
       auto wake = place.acquisition->wait_for_change(
-          places_.size() == 1 ? until : std::min(until, BootClock::now() + turn), interrupt);
+          places_.size() == 1 || is_offline() ? until : std::min(until, BootClock::now() + turn), interrupt);
       if (!wake) return fail(std::move(wake).error());
       if (*wake == Wake::changed) place.busy.retry_at = {};
       if (*wake != Wake::timeout) return wake;
@@ -106,12 +110,19 @@ class Pool::Waiter final : public Acquisition {
   End try_all(bool enqueue) {
     End end = trial_ ? ask_trial(enqueue) : End();
     if (!end || *end) return end;
+    const auto is_due = [](const Place& place) { return BootClock::now() >= place.busy.retry_at; };
+    if (!places_.empty() && (!enqueue || std::ranges::any_of(places_, is_due))) KLOCK_CHECK(read_pause());
+    if (pause_) return End();
     end = ask_places(enqueue);
     if (!end || *end) return end;
     end = take_free_item(enqueue);
     if (!end || *end) return end;
+    if (!pause_ &&
+        std::ranges::all_of(pool_.states_, [](const LockState& state) { return state.pause.has_value(); }))
+      pause_ = pool_.states_.front().pause;
+    if (pause_) return End();
     if (enqueue) {
-      if (!leaves_time_to_reclaim()) {
+      if (!leaves_time_to_reclaim() || places_.empty()) {
         choose_places();
         move_stalled_place();
       }
@@ -122,15 +133,46 @@ class Pool::Waiter final : public Acquisition {
     return trial_ ? ask_trial(false) : End();
   }
 
+  void make_places_due() {
+    for (Place& place : places_) place.busy.retry_at = {};
+  }
+
+  bool is_offline() const {
+    return std::ranges::all_of(places_, [](const Place& place) { return place.busy.is_offline; });
+  }
+
+  // The store refuses only an item that is paused itself, and knows nothing of the pool.
+  Status read_pause() {
+    const Instant deadline = BootClock::now() + request_time_;
+    if (MarkerStore* const markers = store_.facets().markers; is_blind_) {
+      if (markers != nullptr)
+        pause_ = markers->marker(claim_.lock, k_pause_key, deadline).value_or(std::nullopt);
+      return {};
+    }
+    KLOCK_CHECK(inspect_with_pool({}, deadline));
+    return {};
+  }
+
+  // Reads the pool's own name together with `items`. A user may have the rights to the items alone.
+  Result<std::vector<LockState>> inspect_with_pool(std::vector<LockName> items, Instant deadline) {
+    items.push_back(claim_.lock);
+    auto states = store_.inspect_each(items, deadline, interrupt_);
+    items.pop_back();
+    if (states) pause_ = states->back().pause;
+    if (states || states.error().kind != ErrorKind::refused) return states;
+    return store_.inspect_each(items, deadline, interrupt_);
+  }
+
   // After an error any place may have lost its connection, so all are asked again.
   Unexpected<Error> fail(Error error) {
-    for (Place& place : places_) place.busy.retry_at = {};
+    make_places_due();
     return Unexpected(std::move(error));
   }
 
   Place place_at(std::size_t item) const {
     Claim claim = claim_;
     claim.lock = pool_.items_[item];
+    claim.queues = std::min(pool_.items_.size(), k_most_places);
     return {item, store_.acquire(std::move(claim))};
   }
 
@@ -156,6 +198,8 @@ class Pool::Waiter final : public Acquisition {
     KLOCK_TRY(outcome, place.acquisition->attempt(enqueue, BootClock::now() + request_time_, interrupt_));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
       reclaim_end_ = std::max(reclaim_end_, busy->reclaim_end);
+      pool_.states_.at(place.item).pause = busy->pause;
+      if (busy->pause) place.acquisition->cancel({}, BootClock::now() + request_time_);
       place.busy = std::move(*busy);
       return std::nullopt;
     }
@@ -186,7 +230,7 @@ class Pool::Waiter final : public Acquisition {
       if (enqueue && BootClock::now() < place.busy.retry_at) continue;
       if (End end = ask(place, enqueue); !end || *end) return end;
     }
-    if (!enqueue) places_.clear();
+    std::erase_if(places_, [&](const Place& place) { return !enqueue || place.busy.pause; });
     return std::nullopt;
   }
 
@@ -243,7 +287,7 @@ class Pool::Waiter final : public Acquisition {
   }
 
   bool is_open(const LockState& state) const {
-    return state.occupancy == Occupancy::free || has_room(state, claim_);
+    return !pause_ && !state.pause && (state.occupancy == Occupancy::free || has_room(state, claim_));
   }
 
   // An open item with waiters is worth one try if they may be frozen, unless we join them anyway. Mostly it
@@ -294,12 +338,12 @@ class Pool::Waiter final : public Acquisition {
     std::vector<LockName> locks;
     for (const std::size_t item : items) locks.push_back(pool_.items_[item]);
     const Instant begun = BootClock::now();
-    auto states = store_.inspect_each(locks, begun + request_time_, interrupt_);
+    auto states = inspect_with_pool(std::move(locks), begun + request_time_);
     // A user may have the right to take locks but not to inspect them. All items then look free.
     is_blind_ = !states && states.error().kind == ErrorKind::refused;
     if (is_blind_) {
       pool_.states_.assign(pool_.items_.size(), {});
-      return {};
+      return read_pause();
     }
     KLOCK_CHECK(states);
     poll_time_ = BootClock::now() - begun;
@@ -326,7 +370,8 @@ class Pool::Waiter final : public Acquisition {
     if (const auto contested = static_cast<std::size_t>(calm - items.begin()); contested > k_most_places)
       std::rotate(items.begin(), items.begin() + static_cast<std::ptrdiff_t>(random_below(contested)), calm);
     for (const std::size_t item : items)
-      if (places_.size() < most && !has_place(item)) places_.push_back(place_at(item));
+      if (places_.size() < most && !has_place(item) && !pool_.states_[item].pause)
+        places_.push_back(place_at(item));
   }
 
   // Leaves a queue that stands still for that of an item which has changed hands.
@@ -346,7 +391,8 @@ class Pool::Waiter final : public Acquisition {
     if (places_.empty()) return to_busy(pool_.states_.front());
     Busy busy = front().busy;
     for (const Place& place : places_) busy.retry_at = std::min(busy.retry_at, place.busy.retry_at);
-    if (places_.size() == pool_.items_.size()) return busy;
+    busy.is_offline = is_offline();
+    if (busy.is_offline || places_.size() == pool_.items_.size()) return busy;
     // Polling a large pool in a slow store takes about a tenth of the time at most.
     const auto position = static_cast<int>(std::min<std::size_t>(busy.ahead, 10)) + 1;
     const Duration pause =
@@ -366,6 +412,7 @@ class Pool::Waiter final : public Acquisition {
   std::unique_ptr<Acquisition> winner_;
   std::optional<std::size_t> missed_;  // an item that has changed hands while we were not in its queue
   std::map<std::size_t, Instant> open_since_;  // the items that each poll since then has found open
+  std::optional<Pause> pause_;                 // of the pool, or of all its items
   Duration patience_ = k_first_patience;
   Duration poll_time_{};  // how long the last poll took
   Instant polled_all_at_{};
@@ -421,7 +468,7 @@ bool Pool::is_overdue(const Context& context, Mode mode, Overdue& overdue, Busy&
   if (std::ranges::all_of(states_,
                           [&](const LockState& state) { return overdue.check(context, state, mode); }))
     return true;
-  busy.retry_at = std::min(busy.retry_at, overdue.next_check());
+  if (!busy.is_offline) busy.retry_at = std::min(busy.retry_at, overdue.next_check());
   return false;
 }
 

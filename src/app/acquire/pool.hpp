@@ -13,9 +13,10 @@
 
 namespace klock {
 
-// A waiter joins the queues of at most four items, as each place in a queue costs a connection or a thread.
-// It polls the other items, all with one request. Polling cannot win an item that passes straight from one
-// holder to the next, so a place whose queue stands still is moved to such an item. For the main thread only.
+// A waiter joins the queues of at most four items, as each place in a queue may cost a connection or a
+// thread. It polls the other items, all with one request. Polling cannot win an item that passes straight
+// from one holder to the next, so a place whose queue stands still is moved to such an item. For the main
+// thread only.
 class Pool {
  public:
   // Returns nullptr if `request` has no items. Errors: usage (an item's name is not valid, or two items are

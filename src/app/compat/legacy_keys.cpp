@@ -2,7 +2,7 @@
 #include "app/compat/legacy_keys.hpp"
 
 #include "app/lookup/flock_state.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/waiting.hpp"
 #include "holder/hold_environment.hpp"
 #include "util/backoff.hpp"
 #include "util/random.hpp"
@@ -40,7 +40,7 @@ class LegacyLockWatch final : public Acquisition {
     // If the store refuses us the legacy lock, an older klock of this user cannot hold that lock either.
     if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
     if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
-      busy->retry_at = BootClock::now() + pauses_.next();
+      busy->retry_at = std::max(BootClock::now() + pauses_.next(), store_.rest(deadline, interrupt));
       busy->full = enqueue && claim_.max_waiters && busy->ahead >= *claim_.max_waiters;
     }
     return seen;

@@ -65,7 +65,6 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   if (!can_start) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
-  run.plan.is_for_file = true;
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };
   // Unlike `klock run`, flock(1) does not wait for the daemons of `setsid PROGRAM`.
@@ -85,7 +84,6 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   if (!acquired) return {};
   invocation.on_acquired();
   invocation.tell_time();
-  invocation.warn_of_foreign_join(run.plan.claims.front(), run.locks->first().lease);
   run.locks->first().lease.gap.reset();  // the file's lock excludes all users
 
   KLOCK_TRY(work, supervise_work(run, run.context().store->capabilities().leases));

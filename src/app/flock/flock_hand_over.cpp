@@ -8,6 +8,7 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "proc/survivors.hpp"
 #include "supervise/guard_ipc.hpp"
 #include "util/exit_status.hpp"
 #include "util/system_calls.hpp"

@@ -5,9 +5,8 @@
 #include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/similar_locks.hpp"
 #include "app/run/plan.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/waiting.hpp"
 #include "flock/descriptor_turn.hpp"
 #include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
@@ -35,6 +34,9 @@ constexpr Duration k_probe_time = std::chrono::microseconds(300);
 // The longest time for which we leave the file unlocked, so that a keeper that cannot see who has locked the
 // file finds it free.
 constexpr Duration k_longest_step_back = std::chrono::seconds(2);
+
+// A store that is away must not delay a line that waits for its file anyway.
+constexpr Duration k_time_to_ask = std::chrono::milliseconds(500);
 
 // Even after the time of -w is over, the keeper of the previous holder gets this long for its release.
 constexpr Duration k_least_keeper_time = std::chrono::milliseconds(500);
@@ -83,14 +85,28 @@ std::optional<pid_t> FlockInvocation::keeper_of(const FileLock& lock, const Keep
 // the age of the lock.
 bool FlockInvocation::has_overdue_holder() {
   if (context_.settings.overdue.value == Duration::zero()) return false;
-  LockState state;
-  if (const auto path = file_.path(); path && !path->empty())
-    state = context_.store->inspect(lock_named(flock_name(*path)), store_deadline(context_.settings), {})
-                .value_or(LockState{});
-  return overdue_.check(context_, state, request_.mode);
+  return overdue_.check(context_, stored_state(context_.settings.store_timeout.value), request_.mode);
+}
+
+// A free lock stands for an answer that has not come within `time`.
+LockState FlockInvocation::stored_state(Duration time) const {
+  const std::string path = file_.path().value_or("");
+  if (path.empty()) return {};
+  return context_.store->inspect(lock_named(flock_name(path)), BootClock::now() + time, {})
+      .value_or(LockState{});
+}
+
+// Scripts often do not check the status of `flock FD`.
+bool FlockInvocation::waits_for_resume() const {
+  return limit_ == k_never && command_of(request_).empty();
 }
 
 Result<std::optional<int>> FlockInvocation::await_busy_file() {
+  if (limit_ != begun_ && !waits_for_resume())
+    if (auto pause = stored_state(std::min(k_time_to_ask, limit_ - begun_)).pause) {
+      on_busy({.pause = std::move(pause)});
+      return request_.busy_status;
+    }
   std::vector<FileLock> own;
   if (limit_ == k_never) {
     const FileLock wanted{.file = file_identity(file_.proc_path()), .device = device_of(file_.proc_path())};
@@ -300,17 +316,7 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
                               [this](Instant limit) { return downgrade_file(limit); });
 }
 
-void FlockInvocation::warn_of_dropped_hold() const {
-  const auto lock = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
-  if (!lock || lock->shared == is_shared() || !Keepers().has_other_place(*lock, {place(), fallback_place()}))
-    return;
-  context_.say.tell(about(
-      request_.name, "warning: the change of mode ends this descriptor's hold in another store or prefix",
-      context_.store->describe(), "give each line the same --url and --prefix"));
-}
-
 Result<std::optional<int>> FlockInvocation::lock_file() {
-  warn_of_dropped_hold();
   if (!await_turn()) return report_busy_file();
   KLOCK_TRY(is_deferred, defer_downgrade());
   if (is_deferred) return std::nullopt;
@@ -330,7 +336,6 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
-  warn_of_other_path_meant(path, context_, request_.fd ? "" : request_.name);
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
@@ -341,7 +346,13 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
 }
 
 int FlockInvocation::report_busy_file() {
-  if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.proc_path())});
+  if (!request_.verbose && !context_.say.verbose()) return request_.busy_status;
+  // The kernel knows only that a klock has locked the file. The store knows its command.
+  const LockState state = stored_state(k_time_to_ask);
+  const bool is_known = state.occupancy == Occupancy::held && !state.holders.empty() &&
+                        !state.holders.front().who.program.empty();
+  on_busy(
+      {.holder = is_known ? state.holders.front() : holder_of_file(file_.proc_path()), .pause = state.pause});
   return request_.busy_status;
 }
 
@@ -417,35 +428,21 @@ void FlockInvocation::warn_of_lost_downgrade() {
             context_.store->describe(), "keep the exclusive lock if the work must not be interrupted"));
 }
 
-// On the holder's host the file keeps such a line out. Only the user knows whether the holder waits for us.
-void FlockInvocation::warn_of_foreign_join(const Claim& claim, const Lease& lease) const {
-  if (!lease.joined || lease.deadline == k_never || is_shared()) return;
-  const Instant now = BootClock::now();
-  const Instant limit = std::min(store_deadline(context_.settings), now + (lease.deadline - now) / 4);
-  const auto state = context_.store->inspect(claim.lock, limit, {});
-  if (!state || state->holders.empty()) return;
-  // Containers may have one host name. A line that has locked a file itself does not share the holder's file.
-  const ProcessInfo& holder = state->holders.front().who;
-  const bool is_other_container = !holder.origin.empty() && !claim.who.origin.empty() &&
-                                  holder.origin != claim.who.origin && lock_ &&
-                                  lock_->locker == pid_in_proc();
-  if (holder.host == claim.who.host && !is_other_container) return;
-  context_.say.tell(about(request_.name,
-                          "warning: this line has inherited the token of " +
-                              describe_holder(state->holders.front()) + ", and so runs beside that holder",
-                          context_.store->describe(),
-                          "to wait for the lock, unset KLOCK_HELD and KLOCK_TOKEN"));
-}
-
 void FlockInvocation::on_busy(const Busy& busy) {
-  if (was_deadlocked_) return;
+  has_to_await_store_ =
+      busy.pause ? waits_for_resume() : busy.cooldown && is_host_only() && BootClock::now() < limit_;
+  if (was_deadlocked_ || has_to_await_store_) return;
   warn_of_lost_downgrade();
   if (!request_.verbose && !context_.say.verbose()) return;
-  std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
+  std::string what =
+      limit_ == begun_ || busy.pause ? "failed to get lock" : "timeout while waiting to get lock";
   // flock(1) prints this text, and scripts may search for it.
   if (request_.verbose) std::fputs(("flock: " + what + "\n").c_str(), stderr);
-  if (request_.verbose && !busy.holder) return;
-  if (busy.holder) what += ": held by " + describe_holder(*busy.holder);
+  if (request_.verbose && !busy.holder && !busy.pause) return;
+  if (busy.pause || busy.cooldown)
+    what += ": " + busy_text(busy);
+  else if (busy.holder)
+    what += ": held by " + describe_holder(*busy.holder);
   context_.say.tell(about(request_.name, what, context_.store->describe(), {}));
 }
 

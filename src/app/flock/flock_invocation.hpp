@@ -62,6 +62,9 @@ class FlockInvocation {
   // Whether the wait has ended, as busy, because the store's holder may be waiting for us. The caller then
   // destroys this object, which unlocks the file, and starts again with the same passes_queue().
   bool was_deadlocked() const { return was_deadlocked_; }
+  // Whether the line has given up for a pause or a cooldown whose end it has to await, without the file.
+  bool has_to_await_store() const { return has_to_await_store_; }
+  const std::string& name() const { return name_; }
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
   void pass_queue() { passes_queue_ = true; }
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
@@ -71,9 +74,6 @@ class FlockInvocation {
   void on_busy(const Busy& busy);
   void on_acquired();  // from now on the destructor leaves the file locked
   void tell_time() const { tell_time_to_lock(request_, begun_); }
-  // Warns if `lease` has joined a hold of another host. May block for --store-timeout, or a quarter of the
-  // lease.
-  void warn_of_foreign_join(const Claim& claim, const Lease& lease) const;
 
   // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
   // the process that shares the locked descriptor, or 0 if there is none or it cannot be seen.
@@ -118,6 +118,8 @@ class FlockInvocation {
   void avoid_waiting_for_ourselves(const Keepers& keepers);
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
+  LockState stored_state(Duration time) const;
+  bool waits_for_resume() const;
   bool has_overdue_holder();
   bool is_awaited_by_holder(Busy& busy);
   bool is_deadlocked(Busy& busy);
@@ -130,7 +132,6 @@ class FlockInvocation {
   Result<std::string> path_of_descriptor() const;
   Result<bool> defer_downgrade();
   Status downgrade_file(Instant limit);
-  void warn_of_dropped_hold() const;
   void warn_of_lost_downgrade();
 
   const FlockRequest& request_;
@@ -154,6 +155,7 @@ class FlockInvocation {
   PeriodicCheck deadlock_check_{std::chrono::seconds(1)};
   PeriodicCheck long_wait_check_{k_long_wait};
   bool was_deadlocked_ = false;
+  bool has_to_await_store_ = false;
   bool give_back_ = false;
   bool passes_queue_ = false;
   bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet

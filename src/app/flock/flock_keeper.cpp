@@ -5,12 +5,9 @@
 #include "flock/file_name.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
-#include "supervise/signals.hpp"
+#include "proc/survivors.hpp"
 #include "util/files/base_name.hpp"
 #include "util/interrupt.hpp"
-
-#include <poll.h>
-#include <sys/wait.h>
 
 #include <algorithm>
 #include <iterator>
@@ -18,29 +15,11 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
-
 // A taker whose descriptors are hidden may merely have started the script, as another user.
 pid_t visible_script(const LockedFile::Options& options) {
   if (!options.takers || options.takers->empty()) return 0;
   const ProcessFacts& taker = options.takers->back();
   return taker.is_hidden() ? options.watch.user() : taker.pid;
-}
-
-// The youngest child of `script`, if the script is waiting for a child.
-std::optional<ProcessFacts> awaited_child_of(const ProcessFacts& script) {
-  std::vector<ProcessFacts> children;
-  const auto waits = [&] {
-    if (waits_for_a_child(script)) children = all_children(script.pid);
-    return !children.empty();
-  };
-  return holds_while_asleep(script, waits) ? std::optional(children.back()) : std::nullopt;
-}
-
-// Takes a new snapshot, because a background job ignores its signals only a moment after its fork.
-bool runs_in_foreground(const std::optional<ProcessFacts>& step) {
-  const auto now = step ? facts_of(step->pid) : std::nullopt;
-  return now && is_same_process(*step, *now) && now->state != 'Z' && !looks_like_background(*now);
 }
 
 // Whether /proc shows that the klock process `run` holds a plain name, and so does not keep our file's lock.
@@ -63,7 +42,7 @@ StopPlan stop_plan_for_file(const UserSearch& users, int signal, Duration grace)
     }
     return found;
   };
-  return {.find = find, .spares_daemons = true, .signal = signal, .grace = grace};
+  return {.find = find, .spares = is_daemon_of, .signal = signal, .grace = grace};
 }
 
 std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes) {
@@ -80,13 +59,10 @@ LockedFile::LockedFile(const Options& options)
       signal_(options.signal),
       grace_(options.grace),
       is_host_only_(options.is_host_only),
-      likely_orphans_(visible_script(options)) {
+      tag_(visible_script(options), {}) {
   if (!is_host_only_ && pipe_at(in_proc(watch_.user(), "fd/2")) != 0) listener_ = watch_.first_user();
   if (!takers_ || takers_->empty()) return;
-  const pid_t outermost = takers_->back().pid;
-  if (const pid_t pid = likely_orphans_.shell(); pid != 0 && pid != outermost)
-    if (auto script = ProcessHandle::open(pid)) script_.emplace(*std::move(script));
-  if (auto taker = ProcessHandle::open(outermost)) taker_.emplace(*std::move(taker));
+  if (auto taker = ProcessHandle::open(takers_->back().pid)) taker_.emplace(*std::move(taker));
 }
 
 // Whether both are true: the processes for which the file was locked have ended, and the file was removed or
@@ -110,17 +86,8 @@ Instant LockedFile::next_check() const {
   return is_stopping_ ? k_never : watch_.next_check();
 }
 
-// Before Linux 6.15 we mostly do not learn the script's status. A step that outlives the script's wait for it
-// shows the interruption too.
-void LockedFile::note_awaited_step() {
-  if (is_host_only_ || runs_in_foreground(awaited_step_)) return;
-  const auto script = facts_of(likely_orphans_.shell());
-  awaited_step_ = script ? awaited_child_of(*script) : std::nullopt;
-}
-
 const char* LockedFile::end(bool is_stopping) {
   std::erase_if(left_behind_, has_ended);  // their pids may be reused
-  likely_orphans_.follow_shell();
   question_ = socket_.take_question();
   auto seen = LockWatch::Seen::held;
   const bool has_listener_ended = listener_ != nullptr && listener_->has_ended();
@@ -130,7 +97,6 @@ const char* LockedFile::end(bool is_stopping) {
     seen = watch_.check_if_due();
   has_ended_ |= seen == LockWatch::Seen::ended;
   if (has_ended_) return "the file was closed or unlocked";
-  note_awaited_step();
   // The reader of the listener's pipe may have the file too, and cannot end while the keeper has that pipe.
   if (has_listener_ended) listener_ = nullptr;
   if (is_abandoned()) {
@@ -142,20 +108,6 @@ const char* LockedFile::end(bool is_stopping) {
   if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
   question_.reset();
   return nullptr;
-}
-
-// A script may lock `job.pid.tmp` and rename it to `job.pid`, so that the file is never there unlocked. The
-// same rename of any other file mostly publishes a result, whose path nobody locks.
-std::optional<Warning> LockedFile::take_warning() {
-  if (is_host_only_ || has_told_new_name_) return std::nullopt;
-  const std::string now = watch_.path_at_user();
-  const std::string& before = watch_.file().path();
-  const bool is_lock_file = now.ends_with(".lock") || now.ends_with(".pid") ||
-                            (now.starts_with("/run/") && before.starts_with(now));
-  if (!is_lock_file || base_name(now) == base_name(before) || !watch_.has_known_user()) return std::nullopt;
-  has_told_new_name_ = true;
-  return Warning{"warning: the file was renamed to " + now + ", which other hosts can still lock",
-                 "lock the file under its final name"};
 }
 
 StopPlan LockedFile::stop_plan_for_users() const {
@@ -195,40 +147,19 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-// Returns the wait status, or 0 if the script lives on. An unknown status counts as a failure if a step in
-// the foreground has outlived the script, and otherwise as 0.
-int LockedFile::script_status() const {
-  const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
-  if (!script) return 0;
-  // Only the script's status tells that it has unlocked in the trap for a failure or a fatal signal.
-  if (may_be_in_trap_) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
-  // A process closes its files shortly before it has a status.
-  if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
-    wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
-  if (!script->has_ended()) return 0;
-  return script->wait_status().value_or(runs_in_foreground(awaited_step_) ? W_EXITCODE(1, 0) : 0);
-}
-
-bool LockedFile::may_have_left_work() const {
-  return !is_host_only_ && fatal_signal(script_status()) != 0;
-}
-
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
   if (!moved_to_.empty() && !stop && !is_host_only_)
     return Warning{"the file was moved to " + moved_to_ +
                        ", so other hosts can take the lock now, even if the file comes back",
                    "lock a file that stays in its place"};
-  if (const int status = stop || is_host_only_ ? 0 : script_status(); stop || status != 0) {
+  if (stop) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     const auto search = [&] {
-      std::vector<ProcessFacts> left = likely_orphans_.find();
-      if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
+      std::vector<ProcessFacts> left = tag_.find();
+      std::ranges::copy(stop->spared(), std::back_inserter(left));
       return outside_inner_runs(std::move(left), holds_no_file);
     };
-    const auto may_go_on = [&](const ProcessFacts& one) {
-      return !stop && !is_interruption(status) && !likely_orphans_.is_worker(one);
-    };
-    return warn_of_surviving_steps(lasting_workers(search, may_go_on));
+    return warn_of_surviving_steps(lasting_processes(search));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;
@@ -255,8 +186,7 @@ bool LockedFile::has_user() const {
 // Without a lease there are no other hosts, and the file's own lock needs no keeper.
 std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   if (!has_lease) return std::nullopt;
-  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, script_ ? script_->fd() : -1, watch_.file().fd(),
-                             watch_.hidden_user_fd()},
+  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd(), watch_.hidden_user_fd()},
                      .needs_lock = [this] { return !is_abandoned() && has_user(); },
                      .stop_plan = [this] { return stop_plan_for_users(); },
                      .listeners = [this] { return visible_users(); },
@@ -269,17 +199,15 @@ std::vector<pid_t> LockedFile::listeners() const {
   return processes;
 }
 
-pid_t LockedFile::listener_to_keep(bool can_lose_hold) const {
-  return can_lose_hold && listener_ != nullptr ? listener_->pid() : 0;
+pid_t LockedFile::listener_to_keep() const {
+  return listener_ != nullptr ? listener_->pid() : 0;
 }
 
 // Closes the sockets before the exit: a process that has used inotify takes milliseconds to exit, and nobody
 // should wait for that.
 void LockedFile::close() {
-  likely_orphans_.untag_shell();
+  tag_.remove();
   was_asked_ = static_cast<bool>(question_);
-  const auto script = is_host_only_ ? std::nullopt : facts_of(likely_orphans_.shell());
-  may_be_in_trap_ = script && !outside_inner_runs(all_children(script->pid)).empty();
   question_.reset();
   socket_.close();
 }

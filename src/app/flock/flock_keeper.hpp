@@ -3,6 +3,7 @@
 #pragma once
 
 #include "app/keeper/keeper.hpp"
+#include "app/keeper/script_tag.hpp"
 #include "flock/keeper_socket.hpp"
 #include "flock/lock_watch.hpp"
 #include "proc/procfs.hpp"
@@ -42,8 +43,6 @@ class LockedFile final : public KeptWork {
   std::array<int, 3> fds() const override;
   Instant next_check() const override;
   const char* end(bool is_stopping) override;
-  std::optional<Warning> take_warning() override;
-  bool may_have_left_work() const override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
@@ -51,15 +50,13 @@ class LockedFile final : public KeptWork {
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override;
   std::vector<pid_t> listeners() const override;
-  pid_t listener_to_keep(bool can_lose_hold) const override;
+  pid_t listener_to_keep() const override;
   pid_t main_process() const override { return watch_.user(); }
   std::optional<GuardedWork> for_guard(bool has_lease) override;
   void close() override;
 
  private:
   bool is_abandoned() const;
-  void note_awaited_step();
-  int script_status() const;
   StopPlan stop_plan_for_users() const;
   void await_check(Instant limit);
   bool has_user() const;
@@ -68,8 +65,7 @@ class LockedFile final : public KeptWork {
   LockWatch& watch_;
   KeeperSocket& socket_;
   const std::optional<std::vector<ProcessFacts>> takers_;
-  std::optional<ProcessHandle> taker_;   // the outermost of them
-  std::optional<ProcessHandle> script_;  // set only if that is not the taker
+  std::optional<ProcessHandle> taker_;  // the outermost of them
   // A stop checks the lock with its thorough searches. While its processes are dying, each check would search
   // for a new user.
   bool is_stopping_ = false;
@@ -78,14 +74,11 @@ class LockedFile final : public KeptWork {
   const int signal_;
   const Duration grace_;
   const bool is_host_only_;
-  LikelyOrphans likely_orphans_;              // of the script
-  std::optional<ProcessFacts> awaited_step_;  // the script was seen to wait for it
+  const ScriptTag tag_;
   // The process whose error pipe we keep, until the lock outlasts it.
   const ProcessHandle* listener_ = nullptr;
-  std::string moved_to_;  // the file's path, if a move to another directory has ended the hold
-  bool has_told_new_name_ = false;
-  bool was_asked_ = false;       // a klock has waited for the release
-  bool may_be_in_trap_ = false;  // a script with a trap has unlocked beside a step
+  std::string moved_to_;    // the file's path, if a move to another directory has ended the hold
+  bool was_asked_ = false;  // a klock has waited for the release
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

@@ -20,9 +20,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <algorithm>
-#include <cstdlib>
-
 namespace klock {
 namespace {
 
@@ -45,12 +42,6 @@ bool is_stderr_of(pid_t pid, const Fd& file) {
   const long order = syscall(SYS_kcmp, getpid(), pid, KCMP_FILE, file.get(), STDERR_FILENO);
   // If the kernel does not tell, we keep only a file whose end nobody waits for.
   return order < 0 ? !S_ISFIFO(ours.st_mode) && !S_ISSOCK(ours.st_mode) : order == 0;
-}
-
-// The flags of open(2) in an fdinfo text.
-std::optional<unsigned long> open_flags_in(const std::string& info) {
-  const auto at = info.find("flags:");
-  return at == info.npos ? std::nullopt : std::optional(std::strtoul(&info[at + 6], nullptr, 8));
 }
 
 // A daemon that has no use for its standard error must not swallow a message that the caller could get.
@@ -76,15 +67,6 @@ Fd open_stderr_anew(pid_t pid) {
   return open_as_described(place, read_small_file(in_proc(pid, "fdinfo/2"), 256));
 }
 
-// The path may lead elsewhere by now, and only the inode shows that. A terminal's name passes to the next
-// user.
-Fd open_log(const std::string& path, const std::string& info) {
-  if (info.find("\nino:") == info.npos) return {};
-  const Fd place(::open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
-  struct stat file {};
-  return fstat(place.get(), &file) == 0 && S_ISREG(file.st_mode) ? open_as_described(place, info) : Fd();
-}
-
 std::shared_ptr<const Fd> if_writable(const std::shared_ptr<const Fd>& file) {
   return wait_ready(file->get(), POLLOUT, BootClock::now(), {}) == Ready::descriptor ? file : nullptr;
 }
@@ -93,15 +75,6 @@ std::shared_ptr<const Fd> if_writable(const std::shared_ptr<const Fd>& file) {
 bool reaches_somebody(const Fd& file) {
   pollfd broken{file.get(), 0, 0};
   return file && !is_null_device(file) && poll(&broken, 1, 0) == 0;
-}
-
-// Whether the process writes to the regular `file` at an offset of its own, as after `exec 2>log`, and so
-// will overwrite what we append.
-bool will_overwrite(pid_t pid, const Fd& file) {
-  struct stat kind {};
-  if (fstat(file.get(), &kind) != 0 || !S_ISREG(kind.st_mode) || !is_stderr_of(pid, file)) return false;
-  const std::string info = read_small_file(in_proc(pid, "fdinfo/2"), 256);
-  return (open_flags_in(info).value_or(O_APPEND) & O_APPEND) == 0;
 }
 
 // A line that begins with "klock: " is a valid entry as it is.
@@ -145,51 +118,31 @@ CallerStderr::CallerStderr() {
 
 void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
                          Instant deadline) {
-  const auto task = std::make_shared<std::packaged_task<Written()>>(
+  const auto task = std::make_shared<std::packaged_task<Shared()>>(
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
-       original = original_, path = log_path_, info = log_info_, harmless] {
+       original = original_, harmless] {
         Shared file = open_stderr(processes, inherited);
         if (!file && kept && reaches_somebody(*kept)) file = kept;  // the stop may have ended a tee(1)
         if (!file && inherited) file = if_writable(inherited);
         if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
-        const bool is_heard = file && reaches_somebody(*file);
-        Fd log = is_heard ? Fd() : open_log(path, info);
-        if (!is_heard && !log) log = open_system_log();
-        if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return Written{file};
-        const auto overwrites = [&](pid_t pid) { return will_overwrite(pid, *file); };
-        const bool is_unsafe = is_heard && std::ranges::any_of(processes, overwrites);
-        const off_t offset = is_unsafe ? lseek(file->get(), 0, SEEK_END) : -1;
+        const Fd log = file && reaches_somebody(*file) ? Fd() : open_system_log();
+        if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return file;
         write();
-        if (const Fd copy = is_unsafe ? open_system_log() : Fd();
-            copy && dup2(copy.get(), STDERR_FILENO) >= 0)
-          write();
         detach_stdio(harmless);
-        return Written{file, offset};
+        return file;
       });
-  std::future<Written> written = task->get_future();
+  std::future<Shared> written = task->get_future();
   const auto perform = [task] { (*task)(); };
   Thread thread;
   if (thread.start(perform) != 0) perform();  // the local store must work without threads
   thread.detach();
   if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready)
     return late_.push_back(std::move(written));
-  if (!keep) return;
-  Written result = written.get();
-  kept_ = std::move(result.file);
-  if (!first_offset_) first_offset_ = result.unsafe_offset;
+  if (keep) kept_ = written.get();
 }
 
 void CallerStderr::await_late_writes(Instant deadline) const {
-  for (const std::future<Written>& written : late_) written.wait_for(deadline - BootClock::now());
-}
-
-bool CallerStderr::was_overwritten() const {
-  if (!kept_ || !first_offset_ || *first_offset_ < 0) return false;
-  constexpr std::string_view k_start = "klock: ";
-  const Fd file(::open(("/proc/self/fd/" + std::to_string(kept_->get())).c_str(),
-                       O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-  std::string start(k_start.size(), '\0');
-  return pread(file.get(), start.data(), start.size(), *first_offset_) >= 0 && start != k_start;
+  for (const std::future<Shared>& written : late_) written.wait_for(deadline - BootClock::now());
 }
 
 void CallerStderr::keep_pipe_of(pid_t process) {
@@ -199,14 +152,6 @@ void CallerStderr::keep_pipe_of(pid_t process) {
   // A process that is ending has closed its descriptors, and that is when we need ours.
   if (const auto facts = facts_of(process); facts && !facts->is_exiting)
     kept_ = pipe ? std::make_shared<const Fd>(std::move(pipe)) : nullptr;
-}
-
-void CallerStderr::follow(pid_t process) {
-  if (process == 0 || !is_our_proc()) return;
-  const std::string path = link_target(in_proc(process, "fd/2"));
-  if (path.empty() || log_path_ == path) return;
-  log_path_ = path;
-  log_info_ = path[0] == '/' ? read_small_file(in_proc(process, "fdinfo/2"), 256) : "";
 }
 
 void CallerStderr::forget_unless_used_by(pid_t process) {

@@ -12,8 +12,6 @@
 #include <functional>
 #include <future>
 #include <memory>
-#include <optional>
-#include <string>
 #include <vector>
 
 namespace klock {
@@ -26,25 +24,18 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. The
-  // next choices are the inherited standard error, the file that follow() has noted, and the system log.
+  // next choices are the inherited standard error and the system log.
   // Without these, `write` is not called. Afterwards descriptor 2 points at /dev/null again, or at `harmless`
   // if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if a file system
-  // hangs; that thread may then still call `write` later. If the process will overwrite the message,
-  // `write` is called again for the system log.
+  // hangs; that thread may then still call `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
   // Waits for the threads that have missed their deadline. Call it before the exit, which would end them.
   void await_late_writes(Instant deadline) const;
-  // Whether the process has overwritten the first message that was written with `keep`. Blocks if the file
-  // system hangs.
-  bool was_overwritten() const;
 
   // Keeps the current standard error of `process` open if that is a pipe, so that the pipe's reader still
   // gets a message after the process has ended. Call it regularly. The pid 0 closes the pipe.
   void keep_pipe_of(pid_t process);
-  // Notes the name of the regular file that is the standard error of `process` now, as after `exec 2>>log`.
-  // Call it regularly. It does not touch the file's file system.
-  void follow(pid_t process);
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
   // Likewise, but any descriptor counts, and the copy stays if /proc does not show a living process.
@@ -55,10 +46,6 @@ class CallerStderr {
 
  private:
   using Shared = std::shared_ptr<const Fd>;
-  struct Written {
-    Shared file;
-    off_t unsafe_offset = -1;  // where the message begins, if the process will overwrite it
-  };
 
   // Set only if it cannot be reopened: a socket, a file or pipe that we may not open, or anything without
   // /proc.
@@ -66,10 +53,7 @@ class CallerStderr {
   // Set otherwise. It leads to the inherited standard error, but does not count as a writer of a pipe.
   std::shared_ptr<const FileReference> original_;
   Shared kept_;
-  std::vector<std::future<Written>> late_;
-  std::optional<off_t> first_offset_;  // of the first message with `keep`; -1 if nobody will overwrite it
-  std::string log_path_;
-  std::string log_info_;  // the fdinfo text of the descriptor that had that path
+  std::vector<std::future<Shared>> late_;
 };
 
 }  // namespace klock

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper.hpp"
 
+#include "app/acquire/lease_advice.hpp"
 #include "app/acquire/release_rounds.hpp"
 #include "app/acquire/repeated_release.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/keeper/stop_notice.hpp"
-#include "app/lease_advice.hpp"
-#include "app/stop_wait.hpp"
+#include "app/stop/stop_wait.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "proc/process_kind.hpp"
@@ -93,13 +93,10 @@ class Keeper {
       if (const Instant now = BootClock::now(); now >= start_at_)
         start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
-      if (ended_ == nullptr) stderr_.follow(work_.main_process());
       if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
-      if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep(options_.lease.deadline != k_never));
+      if (!stop_ && options_.lease.deadline != k_never) stderr_.keep_pipe_of(work_.listener_to_keep());
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
       if (!stop_) let_go_of_stderr();
-      if (const auto warning = stop_ ? std::nullopt : work_.take_warning())
-        tell(warning->what, warning->hint);
       if (is_terminated) on_terminate();
       for (const RenewalEvent& event : renewer_.take_events())
         std::visit([this](const auto& one) { on(one); }, event);
@@ -219,10 +216,7 @@ class Keeper {
     request_.reset();
   }
 
-  void on_klock_release() {
-    work_.note_release();
-    on_release("klock release");
-  }
+  void on_klock_release() { on_release("klock release"); }
 
   // Whether the work does without the lock already, and so need not be stopped or warned.
   bool is_dismissed() { return !stop_ && work_.has_asked_for_release(); }
@@ -250,9 +244,7 @@ class Keeper {
       if (stop_) return on_klock_release();
       guard_.dismiss();
       hold_label_.reset();
-      work_.note_release();
       work_.close();
-      warn_of_survivors();
       exit_after_messages();  // the release is logged, and nothing of ours is left
     }
     const std::string why =
@@ -370,8 +362,7 @@ class Keeper {
     if (!lost_ && !expired_) notice_.await_others();
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
-    const bool may_leave_steps = stop_ || work_.may_have_left_work();
-    const bool warns_first = request_ || (may_leave_steps && !is_release_awaited_ && !lost_ && !expired_);
+    const bool warns_first = request_ || (stop_ && !is_release_awaited_ && !lost_ && !expired_);
     if (warns_first) why += warn_of_survivors();
     guard_.dismiss();
     renewer_.stop();
@@ -388,9 +379,8 @@ class Keeper {
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
     work_.close();
-    if (!stop_ && (warns_first || work_.listener_to_keep(false) == 0)) stderr_.keep_pipe_of(0);
+    if (!stop_) stderr_.keep_pipe_of(0);
     if (!warns_first) warn_of_survivors();
-    if (stderr_.was_overwritten()) tell(why_, {});
     exit_after_messages();
   }
 

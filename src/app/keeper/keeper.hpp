@@ -6,7 +6,7 @@
 #include "app/context.hpp"
 #include "app/keeper/keeper_guard.hpp"
 #include "app/keeper/process_stop.hpp"
-#include "app/unstoppable.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "util/fd.hpp"
 
 #include <sys/types.h>
@@ -33,22 +33,13 @@ class KeptWork {
   // the keeper is stopping the work.
   virtual const char* end(bool is_stopping) = 0;
 
-  // Called after end() while the work goes on. Returns each warning about the work only once.
-  virtual std::optional<Warning> take_warning() { return std::nullopt; }
-
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
-  virtual bool was_cut_short() const { return false; }
-  // After end(): whether last_warning() is likely to wait for a process or to name one, as after a death by a
-  // signal. The release then comes after that call.
-  virtual bool may_have_left_work() const { return false; }
+  virtual bool was_cut_short() { return false; }
 
   // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
   // stopped before the release; stop_plan() then finds only those. May take a second after calling `answer`,
   // which lets `klock release` return ahead of the release.
   virtual bool prepare_release(const std::function<void()>& /*answer*/) { return false; }
-
-  // Called when `klock release` ends the hold.
-  virtual void note_release() {}
 
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
@@ -72,9 +63,8 @@ class KeptWork {
   // does not keep its own standard error, because the reader of a pipe would wait for it.
   virtual std::vector<pid_t> listeners() const = 0;
   // The process whose standard error, if that is a pipe, the keeper has to keep open, or 0. Otherwise the
-  // pipe's reader leaves when the work ends, and misses the last messages: that the release has found the
-  // hold lost, or that a process without that pipe goes on.
-  virtual pid_t listener_to_keep(bool can_lose_hold) const = 0;
+  // pipe's reader leaves when the work ends, and does not hear that the release has found the hold lost.
+  virtual pid_t listener_to_keep() const = 0;
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
   // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result

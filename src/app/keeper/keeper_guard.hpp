@@ -5,7 +5,7 @@
 
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/process_stop.hpp"
-#include "app/unstoppable.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "supervise/dead_mans_switch.hpp"
 #include "util/fd.hpp"
 #include "util/threads/shared_memory.hpp"

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/orphan_search.hpp"
 
-#include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
+#include "proc/process_tag.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -20,7 +18,7 @@ namespace {
 
 // An orphan that seems to have started up to this long too early still counts: /proc rounds the start of a
 // process down, and a fork may have been under way.
-constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
+constexpr Duration k_start_tolerance = 2 * k_clock_tick;
 constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
 
 // Returns the command line of `process`. Retries until `limit`, because in the middle of execve(2) a process
@@ -32,14 +30,6 @@ std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant l
     if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
   }
-}
-
-// Uses only cached attributes, as a dead file server must not keep the keeper from a stop.
-ino_t working_directory_of(const ProcessFacts& process) {
-  struct statx info {};
-  return statx(AT_FDCWD, process.path("cwd").c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0
-             ? info.stx_ino
-             : 0;
 }
 
 }  // namespace
@@ -100,66 +90,6 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, con
     found.is_complete = settled > 0 || round == 0 || BootClock::now() < limit;
   }
   std::ranges::reverse(found.orphans);
-  return found;
-}
-
-LikelyOrphans::LikelyOrphans(pid_t shell)
-    : shell_(facts_of(shell).value_or(ProcessFacts{})),
-      group_(getpgid(shell)),
-      session_(getsid(shell)),
-      tag_(is_init(shell_) ? 0 : shell_.pid) {
-  follow_shell();
-  const std::vector<ProcessFacts> callers = ancestor_processes();
-  const auto end = std::ranges::find(callers, shell_.pid, &ProcessFacts::pid);
-  for (auto caller = callers.begin(); end != callers.end() && caller != end; ++caller)
-    if (!is_klock(*caller) && !is_guard(*caller)) tag_.share_with(caller->pid);
-}
-
-void LikelyOrphans::follow_shell() {
-  if (const ino_t directory = working_directory_of(shell_); directory != 0) directory_ = directory;
-}
-
-bool LikelyOrphans::is_worker(const ProcessFacts& orphan) const {
-  return tag_.is_on(orphan.pid) &&
-         !is_service(orphan, shell_, {.has_job_failed = true, .is_detached = getsid(orphan.pid) != session_});
-}
-
-std::vector<ProcessFacts> LikelyOrphans::tagged_in_session() const {
-  std::vector<ProcessFacts> found;
-  if (!is_our_proc()) return found;
-  for (const pid_t pid : ProcessTree().children_of(getppid()))
-    if (auto one =
-            pid != shell_.pid && getsid(pid) == session_ && tag_.is_on(pid) ? facts_of(pid) : std::nullopt)
-      found.push_back(*std::move(one));
-  return found;
-}
-
-std::vector<ProcessFacts> LikelyOrphans::find() const {
-  const bool leads_group = group_ == shell_.pid;
-  // If the shell's caller adopts the orphans, its next command looks like an orphan.
-  const bool may_guess = leads_group || shell_.parent != getppid();
-  if (shell_.pid == 0 || !is_our_proc()) return {};
-  std::vector<ProcessFacts> found;
-  std::unordered_set<pid_t> seen;
-  // An orphan that ends during the first reading leaves its children to the second.
-  for (int reading = 0; reading < 2; ++reading)
-    for (const pid_t pid : ProcessTree().children_of(getppid())) {
-      if (!seen.insert(pid).second) continue;
-      const pid_t group = getpgid(pid);
-      // timeout(1), for example, makes a process group of its own.
-      const bool is_near = may_guess && (group == group_ || (group == pid && getsid(pid) == session_));
-      const bool is_tagged = tag_.is_on(pid);
-      auto one = (is_tagged || is_near) && pid != shell_.pid ? facts_of(pid) : std::nullopt;
-      if (!one || (!is_tagged && one->started + k_start_tolerance < since_)) continue;
-      if (is_tagged || (leads_group && group == group_) ||
-          (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
-        found.push_back(*std::move(one));
-    }
-  // A warning names the first process, which should not be another job's.
-  std::stable_partition(found.begin(), found.end(),
-                        [this](const ProcessFacts& one) { return tag_.is_on(one.pid); });
-  for (const ProcessFacts& orphan : std::vector(found))
-    std::ranges::move(all_descendants(orphan.pid), std::back_inserter(found));
   return found;
 }
 

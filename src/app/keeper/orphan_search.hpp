@@ -4,7 +4,6 @@
 #pragma once
 
 #include "proc/process_facts.hpp"
-#include "proc/process_tag.hpp"
 
 #include <functional>
 #include <set>
@@ -41,35 +40,6 @@ class OrphanSearch {
   std::set<std::uint64_t> tags_;
   std::set<std::vector<std::string>> command_lines_;
   std::set<pid_t> sessions_;
-};
-
-// Guesses which orphans a script has left, by their tag, or else by their process group, age and working
-// directory. Such an orphan may also come from the script's caller, so the guess is good for a warning, but
-// not for a signal.
-class LikelyOrphans {
- public:
-  // Tags the shell, and the subshells and scripts through which it has called us. Of other processes, only
-  // those count that begin after this call.
-  explicit LikelyOrphans(pid_t shell);
-
-  // Notes the shell's current working directory. Does nothing once the shell is ending.
-  void follow_shell();
-  std::vector<ProcessFacts> find() const;               // with their descendants
-  std::vector<ProcessFacts> tagged_in_session() const;  // cheaper, and without a guess
-  // Whether `orphan` has the tag, and was not started as a service, with setsid(1) or nohup(1).
-  bool is_worker(const ProcessFacts& orphan) const;
-  // Whether the tags show that the process does not descend from the shell. Far cheaper than facts_of().
-  bool is_of_other_script(pid_t pid) const { return tag_.has_other_tag(pid); }
-  pid_t shell() const { return shell_.pid; }  // 0 if /proc does not show the shell
-  void untag_shell() const { tag_.remove(); }
-
- private:
-  const ProcessFacts shell_;
-  const pid_t group_;
-  const pid_t session_;
-  ProcessTag tag_;
-  const Instant since_ = BootClock::now();
-  ino_t directory_ = 0;
 };
 
 }  // namespace klock

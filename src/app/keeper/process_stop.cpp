@@ -27,7 +27,6 @@ constexpr int k_pause_factor = 50;
 // A step that keeps starting its own successor may slip through a single search.
 constexpr int k_rounds_until_stuck = 5;
 constexpr int k_most_empty_searches = 8;
-constexpr Duration k_clock_tick = std::chrono::milliseconds(10);  // see ProcessFacts::started
 
 // A step that keeps forking has another pid by the end of the search. klock's own processes have locks to
 // release.
@@ -103,8 +102,7 @@ void ProcessStop::add_descendants() {
     const bool of_inner_run = parent.of_inner_run || is_guard(parent.facts);
     for (ProcessFacts& child : all_children(parent.facts.pid)) {
       if (is_guard(child)) members_[i].is_inner_run = true;
-      if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid) ||
-          stays_work_of(parent.facts, child))
+      if (!plan_.spares || !plan_.spares(parent.facts, child))
         add({std::move(child), parent.of_trap, of_inner_run});
       else if (!has_signalled_)
         spared_.push_back(std::move(child));

@@ -26,7 +26,8 @@ struct StopPlan {
   OrphanSearch::Test owns_orphan = {};
   // Called before a thorough search once all known processes are dead. It may wait until `limit`.
   std::function<void(Instant limit)> before_last_search = [](Instant) {};
-  bool spares_daemons = false;  // descendants in another process session are left alone
+  // Optional. Returns true for a descendant that is left alone.
+  std::function<bool(const ProcessFacts& parent, const ProcessFacts& child)> spares = {};
   int signal = SIGTERM;
   Duration grace{};  // the time between `signal` and SIGKILL
 
@@ -70,7 +71,7 @@ class ProcessStop {
   pid_t refused() const { return refused_; }
   // A process of the stop that /proc hides altogether, or 0. Its children may have been missed.
   pid_t opaque() const { return opaque_; }
-  // The processes that the first search has taken for daemons; see StopPlan::spares_daemons.
+  // The processes that the first search has left alone; see StopPlan::spares.
   const std::vector<ProcessFacts>& spared() const { return spared_; }
 
  private:

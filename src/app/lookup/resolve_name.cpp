@@ -2,12 +2,9 @@
 #include "app/lookup/resolve_name.hpp"
 
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/similar_locks.hpp"
 #include "flock/file_name.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
-
-#include <unistd.h>
 
 #include <algorithm>
 #include <iterator>
@@ -15,10 +12,10 @@
 namespace klock {
 namespace {
 
-// Returns the locks that were taken with --key under a name that matches `pattern`, except `lock` itself.
-Result<std::vector<LockState>> under_other_keys(const Context& context, const LockName& lock,
-                                                const std::string& pattern, Instant deadline,
-                                                Interrupt interrupt) {
+// Lists the store in a search for `lock`. A user who may not list gets nothing.
+Result<std::vector<LockState>> list_in_search(const Context& context, const LockName& lock,
+                                              const std::string& pattern, Instant deadline,
+                                              Interrupt interrupt) {
   auto states = context.store->list(pattern, deadline, interrupt);
   if (!states) {
     const std::string what = "cannot tell whether it is held under another key: " + states.error().what;
@@ -28,9 +25,16 @@ Result<std::vector<LockState>> under_other_keys(const Context& context, const Lo
     tell_nothing_found(context, lock.as_typed(), what);
     return std::vector<LockState>();
   }
-  std::erase_if(*states, [&](const LockState& state) {
-    return plain_name(context.settings.prefix.value, state.lock.key).has_value() ||
-           state.lock.key == lock.key;
+  return states;
+}
+
+// Returns those of `listed` that were taken with --key under the name of `lock`, except `lock` itself.
+std::vector<LockState> under_other_keys(const Context& context, const LockName& lock,
+                                        const std::vector<LockState>& listed) {
+  std::vector<LockState> states;
+  std::ranges::copy_if(listed, std::back_inserter(states), [&](const LockState& state) {
+    return state.lock.name == lock.name && state.lock.key != lock.key &&
+           !plain_name(context.settings.prefix.value, state.lock.key);
   });
   return states;
 }
@@ -54,12 +58,8 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
                                                Interrupt interrupt) {
   KLOCK_TRY(file, held_file_of(context, lock, deadline, interrupt));
   if (file) return std::vector{*std::move(file)};
-  std::string pattern;
-  for (const char letter : lock.name) {
-    if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';
-    pattern += letter;
-  }
-  return under_other_keys(context, lock, pattern, deadline, interrupt);
+  KLOCK_TRY(listed, list_in_search(context, lock, literal_pattern(lock.name), deadline, interrupt));
+  return under_other_keys(context, lock, listed);
 }
 
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
@@ -67,40 +67,17 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
   KLOCK_TRY(file, held_file_of(context, lock, deadline, {}));
   if (file) return std::vector{*std::move(file)};
   if (!all) {
-    KLOCK_TRY(listed, under_other_keys(context, lock, {}, deadline, {}));
+    KLOCK_TRY(listed, list_in_search(context, lock, {}, deadline, {}));
     all = std::move(listed);
   }
-  std::vector<LockState> states;
-  std::copy_if(all->begin(), all->end(), std::back_inserter(states),
-               [&](const LockState& state) { return state.lock.name == lock.name; });
-  return states;
+  return under_other_keys(context, lock, *all);
 }
 
-void warn_unless_surely_free(const Context& context, const std::string& name) {
+void warn_of_hidden_file(const Context& context, const std::string& name) {
   if (may_hide_a_lock(name))
     context.say.tell(about(name,
                            "warning: this user may not look at the file, so it may be locked all the same",
                            context.store->describe(), "ask as a user who may read it"));
-  warn_of_prefixed_name(name, context);
-  if (name.find_first_of("*?[") == std::string::npos) return;
-  const auto matches_any = [&](const std::string& pattern) {
-    const auto states = context.store->list(pattern, store_deadline(context.settings), {});
-    return states && !states->empty();
-  };
-  const auto of_files = file_pattern_for(name);
-  if (!matches_any(name) && !(of_files && matches_any(*of_files))) return;
-  context.say.tell(about(name, "warning: this is taken as one name, but as a pattern it matches locks in use",
-                         context.store->describe(), "klock list takes a pattern"));
-}
-
-void warn_of_other_key(const LockName& lock, const Context& context) {
-  // A script that takes many holds must not list the store for each. For a path, see warn_of_similar_lock().
-  if (isatty(STDERR_FILENO) == 0 || lock.name.starts_with('/')) return;
-  const auto others = locks_listed_as(context, lock, store_deadline(context.settings), Interrupt{});
-  if (others && !others->empty())
-    context.say.tell(about(
-        lock.as_typed(), "warning: this hold does not exclude the job that holds the name under another key",
-        {}, "add --key " + shell_word(others->front().lock.key)));
 }
 
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {

@@ -27,13 +27,9 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt);
 
-// Call this for a name that was found free. Warns if the user has probably meant it as a pattern or a key, or
-// if it is the path of a file whose lock may be hidden. Blocks for the store's timeout at most.
-void warn_unless_surely_free(const Context& context, const std::string& name);
-
-// For `acquire --for` without --key. On a terminal, warns if a job holds the name under another key. Blocks
-// for the store's timeout at most.
-void warn_of_other_key(const LockName& lock, const Context& context);
+// Call this for a name that was found free. Warns if it is the path of a file whose lock this user cannot
+// see.
+void warn_of_hidden_file(const Context& context, const std::string& name);
 
 // Returns the only lock in `namesakes`, which must not be empty. Errors: usage, if there are several.
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes);

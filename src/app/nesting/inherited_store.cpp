@@ -123,26 +123,11 @@ std::optional<bool> is_host_only(const RawValues& flags) {
   return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
 }
 
-// sudo drops KLOCK_PLACES too. A caller that has unset only the store's variables may mean the lock on the
-// configured server, but earlier releases have joined the caller's hold.
-void warn_of_unset_variable(const LockRequest& request, const RawValues& inherited) {
-  if (variable_text("KLOCK_PLACES").empty() || is_host_only(request.flags).value_or(true)) return;
-  const auto configured = load_settings(request.flags);
-  const auto used = load_settings(inherited);
-  if (!configured || !used || has_same_locks(place_of(*used), *configured)) return;
-  Messenger(used->verbosity.value)
-      .tell(about(
-          request.name,
-          "warning: a variable was unset, but this name still uses the store and prefix of its caller's hold",
-          {}, "for another lock, give --url or --prefix"));
-}
-
 // In `klock run --url URL NAME -c 'klock run NAME work &'` a race decides which lock the inner run takes.
 void warn_of_ended_run(const LockRequest& request, const InheritedHold& hold) {
+  if (!hold.place.is_of_run) return;
   const auto settings = load_settings(request.flags);
-  if (!settings || !hold.place.is_of_run ||
-      (hold.key == request.key && has_same_locks(hold.place.store, *settings)))
-    return;
+  if (!settings || (hold.key == request.key && has_same_locks(hold.place.store, *settings))) return;
   Messenger(settings->verbosity.value)
       .tell(about(
           request.name,
@@ -171,28 +156,8 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
       !is_host_only(request.flags).value_or(true))
     return;
   if (in_effect == nullptr) return warn_of_ended_run(request, hold);
-  if (hold.has_other_variables && (is_inherited("prefix") || is_inherited("url")))
-    warn_of_unset_variable(request, flags);
   request.flags = flags;
   request.key = hold.key;
-}
-
-// A run has only one store, so a further name takes all of its names away from the store of its caller.
-void warn_of_parted_names(const std::vector<std::string>& names, const LockRequest& request) {
-  if (names.size() == 1 || has_store_option(request.flags) || known_tokens().empty()) return;
-  const auto settings = load_settings(request.flags);
-  if (!settings) return;
-  const auto is_here = [&](const InheritedHold& hold) { return has_same_locks(hold.place.store, *settings); };
-  for (const std::string& name : names) {
-    const std::vector<InheritedHold> holds = callers_holds({name}, request.flags, std::nullopt);
-    if (std::ranges::all_of(holds, is_here)) continue;
-    if (const InheritedHold* const hold = first_still_held(holds, name); hold == nullptr || is_here(*hold))
-      continue;
-    return Messenger(settings->verbosity.value)
-        .tell(about(name,
-                    "warning: with --also, this name does not use the store and prefix of its caller's hold",
-                    {}, "give --url and --prefix"));
-  }
 }
 
 // The name by which a caller's hold is found: NAME, or with --one-of an item that a caller has taken.
@@ -243,7 +208,6 @@ void inherit_store(RunRequest& request) {
   std::vector<std::string> names = request.also;
   names.insert(names.begin(), inherited_name(request));
   inherit_for_acquisition(names, request);
-  warn_of_parted_names(names, request);
 }
 
 void inherit_store(StatusRequest& request) {

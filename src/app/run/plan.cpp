@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/plan.hpp"
 
+#include "app/acquire/make_claim.hpp"
 #include "app/context.hpp"
-#include "app/make_claim.hpp"
-#include "app/slip_warnings.hpp"
+#include "config/values/option.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/shell_quote.hpp"
@@ -69,7 +69,6 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
-  warn_of_slips_in_options(request, context);
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }
@@ -127,6 +126,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   KLOCK_CHECK(check_latest(request, context));
   KLOCK_TRY(pool, Pool::make(request, settings));
   KLOCK_TRY(job, make_job_options(request, settings));
+  for (const Claim& claim : claims) KLOCK_CHECK(context.store->accepts(claim));
   plan.claims = std::move(claims);
   plan.pool = std::move(pool);
   plan.job = std::move(job);
@@ -140,6 +140,8 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
+  JobRef& record = plan.claims.front().job.emplace(JobRef{plan.claims.front().lock.name});
+  if (request.expect) record.expect = std::chrono::ceil<Milliseconds>(*request.expect);
   plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.job);
   return plan;

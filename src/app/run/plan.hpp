@@ -30,7 +30,7 @@ struct Plan {
   std::optional<Missing> missing;  // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;
-  bool is_for_file = false;  // `klock flock`, with or without -o
+  bool is_for_file = false;  // set by the dry run of `klock flock`
 };
 
 // Errors: usage and config; system (no random numbers).

@@ -2,6 +2,7 @@
 #include "app/run/run.hpp"
 
 #include "app/acquire/release_rounds.hpp"
+#include "app/jobs/job_lookup.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
@@ -26,6 +27,23 @@ void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
     if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
       run.tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
   run.warn(warn_of_denied_signal(denied));
+}
+
+// The end of a run that the store has not seen as a failure.
+Event failed_end(const Run& run, EventKind kind) {
+  Event end = event_of(kind, run.plan.claims.front());
+  end.held = Milliseconds(run.outcome.report.held_ms);
+  end.result = RunResult::failed;
+  end.reason = "exit " + std::to_string(run.outcome.report.exit_status);
+  return end;
+}
+
+// A hold that was removed has no release in which the store could record its end.
+void record_unseen_end(Run& run, const JobOutcome& end) {
+  if (run.locks->lease().joined) return;
+  if (end.exec_error) add_to_job(run.context(), {failed_end(run, EventKind::released)});
+  if (run.locks->first().lost && !end.expired)
+    add_to_job(run.context(), {failed_end(run, end.stop_request ? EventKind::forced : EventKind::lost)});
 }
 
 }  // namespace
@@ -70,12 +88,13 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
 Result<bool> plan_run(Run& run) {
   KLOCK_TRY(plan, make_plan(run.request, run.context()));
   run.plan = std::move(plan);
-  for (const Claim& claim : run.plan.claims) KLOCK_CHECK(run.context().store->accepts(claim));
   if (const auto& missing = run.plan.missing) {
     std::vector<std::string> hints{mistaken_name_hint(run.request.name),
                                    missing_program_hint(missing->program), "nothing was acquired"};
     std::erase(hints, "");
     run.outcome.cannot_run(missing->program, missing->error, join(hints, "; "), run.teller(run.request.name));
+    add_to_job(run.context(), {event_of(EventKind::acquired, run.plan.claims.front()),
+                               failed_end(run, EventKind::released)});
     return false;
   }
   JobOptions& job = run.plan.job;
@@ -85,7 +104,7 @@ Result<bool> plan_run(Run& run) {
   job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
   job.on_missed = [&run] {
-    if (const auto warning = leftover_warning(Leftover::missed, run.plan, {}); run.warn(warning))
+    if (const auto warning = warn_of_missed(run.plan, {}); run.warn(warning))
       run.guard_reason += "; " + warning->what;
   };
   return true;
@@ -115,6 +134,7 @@ void report_work(Run& run, const Work& work) {
     run.explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =
       std::chrono::floor<Milliseconds>(BootClock::now() - run.locks->lease().acquired_at).count();
+  record_unseen_end(run, work.end);
 }
 
 }  // namespace klock

@@ -8,7 +8,7 @@
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
-#include "app/unstoppable.hpp"
+#include "app/stop/unstoppable.hpp"
 
 #include <functional>
 #include <memory>
@@ -87,7 +87,8 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
 // Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
 // permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
-// during the release is added to `work`.
+// during the release is added to `work`. With --if-unavailable wait, then waits to write the marker of
+// --once.
 void release_locks(Run& run, Work& work);
 
 // Decides the outcome and the exit status, and prints what the user has to know.

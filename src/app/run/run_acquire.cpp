@@ -3,10 +3,9 @@
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
-#include "app/once_warnings.hpp"
 #include "app/run/run.hpp"
-#include "app/wait_progress.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/wait_progress.hpp"
+#include "app/wait/waiting.hpp"
 
 #include <algorithm>
 
@@ -66,7 +65,6 @@ class LockWait {
     run_.explain(run_.request.name,
                  superseded ? run_.outcome.report.reason
                             : "skipped: " + *run_.request.once + " was " + describe_marker(done.marker));
-    if (!superseded) warn_of_outdated_mark(run_.request.name, done.marker, run_.context());
     run_.outcome.settle(superseded ? "superseded" : "skipped", run_.settings.skip_exit_code.value);
   }
 

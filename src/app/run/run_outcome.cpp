@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run_outcome.hpp"
 
+#include "app/acquire/lease_advice.hpp"
 #include "app/acquire/newest_wins.hpp"
-#include "app/lease_advice.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/values/duration.hpp"
 #include "output/escape.hpp"

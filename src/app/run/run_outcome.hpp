@@ -3,7 +3,7 @@
 #pragma once
 
 #include "app/run/supervisor.hpp"
-#include "app/waiting.hpp"
+#include "app/wait/waiting.hpp"
 #include "output/run_report.hpp"
 
 #include <functional>

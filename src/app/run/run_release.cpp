@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that releases its locks.
+#include "app/acquire/late_marker.hpp"
+#include "app/acquire/lease_advice.hpp"
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/release_rounds.hpp"
 #include "app/acquire/repeated_release.hpp"
-#include "app/lease_advice.hpp"
+#include "app/jobs/job_lookup.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -17,10 +19,24 @@ constexpr char k_doubtful_mark[] = "the mark of --once may be missing: see 'kloc
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
+// Until when a success is recorded without its hold; a past time if it is not. A run that was asked to end
+// does not stay for that.
+Instant limit_for_late_marker(const Run& run, const JobOutcome& job) {
+  const Instant now = BootClock::now();
+  if (run.settings.if_unavailable.value != IfUnavailable::wait || job.asked_to_end != 0 ||
+      !run.context().store->capabilities().leases || now >= run.locks->deadline())
+    return {};
+  return run.settings.wait.value ? now + *run.settings.wait.value : k_never;
+}
+
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  explicit Release(Run& run) : context_(run.context()), signals_(run.signals), claims_(run.plan.claims) {}
+  Release(Run& run, const JobOutcome& job)
+      : context_(run.context()),
+        signals_(run.signals),
+        claims_(run.plan.claims),
+        marker_limit_(limit_for_late_marker(run, job)) {}
 
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
@@ -33,8 +49,13 @@ class Release {
   // nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
   std::optional<End> release(HeldLock& lock, const HoldEnd& how, JobOutcome& job, Instant until);
 
+  // Writes the marker of --once, if the release has failed at that and --if-unavailable lets us wait.
+  // Returns whether it has written the marker.
+  bool write_owed_marker(const HeldLock& lock);
+
  private:
-  End unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const;
+  bool may_mark_late() const { return !given_up_ && BootClock::now() < marker_limit_; }
+  End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
   void tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const;
   bool gives_up();
   const Claim& claim_of(const HeldLock& lock) const {
@@ -45,6 +66,8 @@ class Release {
   const Context& context_;
   SignalReader& signals_;
   const std::vector<Claim>& claims_;
+  const Instant marker_limit_;
+  bool owes_marker_ = false;
   const Instant begun_ = BootClock::now();
   std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
   bool given_up_ = false;                            // a signal came: no lock gets another round
@@ -68,6 +91,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (now >= lock.lease.deadline) {
     constexpr char k_ended[] = "the lease ended by itself before the release";
     lock.hold->release_as_lost(k_ended);
+    if (complete && may_mark_late()) return unconfirmed(lock, true, k_ended);
     if (complete) context_.say.tell(about(lock.name, k_ended, context_.store->describe(), k_doubtful_mark));
     return complete ? End::unknown : ends(End::unknown, k_ended);
   }
@@ -82,6 +106,10 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       return unconfirmed(lock, complete, trouble);
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
+    if (!released->marker && may_mark_late()) {
+      owes_marker_ = true;
+      released->marker = {};
+    }
     tell_remarks(lock, *released, complete ? job.asked_to_end : 0);
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
@@ -108,11 +136,33 @@ void Release::tell_remarks(const HeldLock& lock, const ReleaseResult& released, 
                             "if the work is unfinished, remove the mark with 'klock once clear'"));
 }
 
-Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const {
+Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
   std::string hint = lock.lease.deadline == k_never ? "" : "the lease ends by itself";
   if (complete) hint += std::string(hint.empty() ? "" : ", but ") + k_doubtful_mark;
+  if (complete && may_mark_late()) {
+    owes_marker_ = true;
+    hint = "waiting for the store, to set the mark of --once";
+  }
   context_.say.tell(about(lock.name, why, context_.store->describe(), hint));
   return End::unknown;
+}
+
+bool Release::write_owed_marker(const HeldLock& lock) {
+  if (!owes_marker_) return false;
+  const Interrupt interrupt{signals_.fd()};
+  std::string why = "interrupted before the mark was confirmed";
+  while (!given_up_ && !gives_up()) {
+    const Status written = write_late_marker(*context_.store, claim_of(lock), marker_limit_, interrupt);
+    if (written) {
+      context_.say.tell(about(lock.name, "the mark of --once is set now", context_.store->describe(), {}));
+      return true;
+    }
+    if (is_raised(interrupt)) continue;
+    why = written.error().what;
+    break;
+  }
+  context_.say.tell(about(lock.name, why, context_.store->describe(), k_doubtful_mark));
+  return false;
 }
 
 bool Release::gives_up() {
@@ -138,6 +188,20 @@ void excuse_if_replaced(LockSet& locks, JobOutcome& job, Interrupt interrupt) {
     static_cast<void>(locks.set_command_started(false));
 }
 
+// The store has seen the hold expire, or has forgotten it, and the job would count as late. `ended` is the
+// end of the command.
+void record_late_success(Run& run, Instant ended) {
+  Event start = event_of(EventKind::acquired, run.plan.claims.front());
+  Event end = event_of(EventKind::released, run.plan.claims.front());
+  const Instant now = BootClock::now();
+  start.wall_us -=
+      std::chrono::floor<std::chrono::microseconds>(now - run.locks->lease().acquired_at).count();
+  end.held = std::chrono::floor<Milliseconds>(ended - run.locks->lease().acquired_at);
+  end.wall_us = start.wall_us + end.held->count() * 1000;
+  end.result = RunResult::succeeded;
+  add_to_job(run.context(), {start, end});
+}
+
 }  // namespace
 
 void release_locks(Run& run, Work& work) {
@@ -155,7 +219,8 @@ void release_locks(Run& run, Work& work) {
   std::vector<HeldLock*> order{&locks.first()};
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
-  Release release(run);
+  const Instant ended = BootClock::now();
+  Release release(run, job);
   bool any_lost = false;
   bool all_free = true;
   release_in_rounds(order.size(), locks.deadline(), [&](std::size_t index, Instant until) {
@@ -170,6 +235,8 @@ void release_locks(Run& run, Work& work) {
     any_lost |= end == Release::End::not_ours;
     return true;
   });
+  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(job) == RunResult::succeeded)
+    record_late_success(run, ended);
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();
 }

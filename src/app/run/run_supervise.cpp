@@ -6,9 +6,10 @@
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
-#include "app/stop_wait.hpp"
+#include "app/stop/stop_wait.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
+#include "proc/survivors.hpp"
 
 #include <algorithm>
 
@@ -51,6 +52,26 @@ Result<JobOutcome> run_check(Run& run) {
   return supervisor->run(warned);
 }
 
+void see_to_survivors(Run& run, JobOutcome& end) {
+  const Instant began = run.locks->first().lease.acquired_at;
+  const Instant now = BootClock::now();
+  const Duration longest = (run.locks->deadline() - now) / 2;  // nobody renews the lease meanwhile
+  const int signal = fatal_signal(end.wait_status.value_or(0));
+  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors)
+    await_interrupted(signal, began, now + std::min(run.context().settings.kill_after.value, longest));
+  if (end.leftover == Leftover::after_end && end.wait_status == 0)
+    await_tails_of_command(run.plan, began, std::min(k_time_for_tail, longest));
+  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
+  if (end.leftover != Leftover::missed || (run.plan.keeps_lock && !is_our_proc())) return;
+  const auto warning = warn_of_missed(run.plan, began);
+  if (run.warn(warning)) end.survivor = warning->what;
+  if (warning && end.stop_request && end.lost.empty())
+    for (const Claim& claim : run.plan.claims)
+      for (const HeldLock& lock : run.locks->held())
+        if (lock.name == claim.lock.as_typed())
+          log_incomplete_stop(*run.context().store, claim, lock.lease, *end.stop_request, warning->what);
+}
+
 Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
   const bool warned =
       !can_lose_lock || run.warn(warn_of_program(run.plan.job.program, run.request.shell_command));
@@ -69,30 +90,7 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     static_cast<void>(run.locks->set_command_started(false));
     run.fallback.log_failure(describe_end(end));
   }
-  const Instant began = run.locks->first().lease.acquired_at;
-  const int signal = fatal_signal(end.wait_status.value_or(0));
-  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors) {
-    // Nobody renews the lease meanwhile.
-    const Instant now = BootClock::now();
-    const Duration time =
-        std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
-    if (const auto warning = await_survivors(signal, began, now + time)) {
-      run.warn(warning);
-      end.survivor = warning->what;
-      return end;
-    }
-  }
-  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
-  if (end.leftover == Leftover::none || (run.plan.keeps_lock && !is_our_proc())) return end;
-  // The guard does not hear of a terminal's key, which may have ended a step but not the script.
-  if (end.asked_to_end != 0 && signal == 0) end.leftover = Leftover::missed;
-  const auto warning = leftover_warning(end.leftover, run.plan, began, run.locks->deadline());
-  if (run.warn(warning)) end.survivor = warning->what;
-  if (warning && end.stop_request && end.lost.empty())
-    for (const Claim& claim : run.plan.claims)
-      for (const HeldLock& lock : run.locks->held())
-        if (lock.name == claim.lock.as_typed())
-          log_incomplete_stop(*run.context().store, claim, lock.lease, *end.stop_request, warning->what);
+  if (end.leftover != Leftover::none) see_to_survivors(run, end);
   return end;
 }
 

@@ -56,6 +56,13 @@ std::string interpreter_line(const std::string& word) {
   return start.starts_with("#!") ? start.substr(2, start.find('\n') - 2) : "";
 }
 
+// Returns the first word of interpreter_line(), or "".
+std::string interpreter_of(const std::string& word) {
+  const std::string line = interpreter_line(word);
+  const std::size_t begin = line.find_first_not_of(" \t");
+  return begin == std::string::npos ? "" : line.substr(begin, line.find_first_of(" \t", begin) - begin);
+}
+
 }  // namespace
 
 std::string missing_program_hint(const std::string& word) {
@@ -89,11 +96,8 @@ std::string mistaken_name_hint(const std::string& name) {
 std::string failed_exec_hint(const std::string& word, int error) {
   if (error != ENOENT && error != EACCES) return {};
   if (std::string hint = line_ending_hint(word); !hint.empty()) return hint;
-  const std::string line = interpreter_line(word);
-  const std::size_t begin = line.find_first_not_of(" \t");
-  if (begin == std::string::npos)
-    return error == ENOENT ? "its interpreter or dynamic loader may be missing" : "";
-  const std::string interpreter = line.substr(begin, line.find_first_of(" \t", begin) - begin);
+  const std::string interpreter = interpreter_of(word);
+  if (interpreter.empty()) return error == ENOENT ? "its interpreter or dynamic loader may be missing" : "";
   const bool missing = error == ENOENT && file_mode_of(interpreter) == 0;
   return "its interpreter (#!) " + interpreter + (missing ? " does not exist" : " cannot be run");
 }
@@ -101,6 +105,15 @@ std::string failed_exec_hint(const std::string& word, int error) {
 std::string line_ending_hint(const std::string& word) {
   if (!interpreter_line(word).ends_with('\r')) return {};
   return "the script has Windows line endings (CRLF): run dos2unix on it";
+}
+
+int interpreter_error(const std::string& word) {
+  const std::string interpreter = interpreter_of(word);
+  if (interpreter.empty()) return 0;
+  // The kernel does not search PATH for it.
+  const auto found = find_program(interpreter.starts_with('/') ? interpreter : "./" + interpreter);
+  const auto* missing = std::get_if<ProgramMissing>(&found);
+  return missing != nullptr ? missing->error : 0;
 }
 
 }  // namespace klock

@@ -7,7 +7,7 @@
 namespace klock {
 
 // In the functions of this header, `word` is the command's first word as typed, and the result is "" if there
-// is no advice. They read files, so call them only after a failure.
+// is no advice. They read files, so call them only after a failure, or for --dry-run.
 
 // The hint for a program that find_program() has not found.
 std::string missing_program_hint(const std::string& word);
@@ -21,5 +21,8 @@ std::string failed_exec_hint(const std::string& word, int error);
 
 // The hint for a script whose #! line ends in CRLF.
 std::string line_ending_hint(const std::string& word);
+
+// The errno value with which execve(2) would fail because of the script's #! line, or 0.
+int interpreter_error(const std::string& word);
 
 }  // namespace klock

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/supervisor.hpp"
 
-#include "app/lease_advice.hpp"
-#include "app/unstoppable.hpp"
+#include "app/acquire/lease_advice.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "config/values/duration.hpp"
 #include "output/human_time.hpp"
 #include "supervise/signal_permission.hpp"

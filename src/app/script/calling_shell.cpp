@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/calling_shell.hpp"
 
-#include "app/script/script_text.hpp"
 #include "app/script/stdout_consumer.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"

@@ -3,7 +3,6 @@
 
 #include "app/script/release_notice.hpp"
 #include "app/script/script_steps.hpp"
-#include "app/script/script_text.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -86,7 +85,10 @@ class Script final : public KeptWork {
     if (!has_shell) {
       if (!steps_.is_shell_gone()) steps_.on_shell_end(is_stopping);
       next_check_ = BootClock::now() + k_poll_of_steps;
-      if (steps_.keep_the_lock() && !is_stopping) return nullptr;
+      if (steps_.keep_the_lock() && !is_stopping) {
+        listener_ = 0;
+        return nullptr;
+      }
       return !is_stopping && was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
     follow_steps();
@@ -97,13 +99,10 @@ class Script final : public KeptWork {
     return got == 1 ? nullptr : "klock died before the shell had its lock";
   }
 
-  bool was_cut_short() const override { return steps_.were_cut_short(); }
-  bool may_have_left_work() const override { return steps_.may_have_left_work(); }
+  bool was_cut_short() override { return steps_.were_cut_short(); }
   bool prepare_release(const std::function<void()>& answer) override {
     note_end_of_step();
-    if (steps_.prepare_release(answer)) return true;
-    steps_.await_tails();
-    return false;
+    return steps_.prepare_release(answer);
   }
   bool may_release() const override { return true; }
   bool is_ending() const override {
@@ -114,22 +113,18 @@ class Script final : public KeptWork {
 
   StopPlan stop_plan() override {
     const Settings& settings = options_.context.settings;
-    const Duration grace = kill_after_within_lease(settings);
-    const auto find = [this](bool thorough) { return steps_.to_stop(thorough); };
-    if (steps_.is_releasing()) return {.find = find, .grace = grace};
-    // Our signal may kill the shell. A daemon that has left since the last check would then count as a step.
-    if (!shell_.has_ended()) steps_.record();
+    StopPlan plan = steps_.stop_plan();
+    plan.grace = kill_after_within_lease(settings);
+    if (steps_.is_releasing()) return plan;
     // Only a shell that may have a trap needs more time than its steps.
     const auto shell = facts_of(shell_.pid());
     const bool may_trap = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
     const Duration with_trap =
-        std::max({k_least_shell_grace, settings.kill_after.value, grace + k_least_trap_time});
-    return {.find = find,
-            .owns_orphan = steps_.owns_orphan(),
-            .grace = grace,
-            .shell = &shell_,
-            .shell_signal = shell_signal(),
-            .shell_grace = may_trap ? with_trap : grace};
+        std::max({k_least_shell_grace, settings.kill_after.value, plan.grace + k_least_trap_time});
+    plan.shell = &shell_;
+    plan.shell_signal = shell_signal();
+    plan.shell_grace = may_trap ? with_trap : plan.grace;
+    return plan;
   }
 
   std::string describe_stop() const override {
@@ -139,26 +134,17 @@ class Script final : public KeptWork {
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override {
-    if (stop && stop->has_spared_shell() &&
+    if (!stop) return std::nullopt;
+    if (stop->has_spared_shell() &&
         !those_that_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap).empty())
       return Warning{"the script has survived the stop, and goes on without the lock",
                      "end its trap with exit"};
-    if (!stop && goes_on_after_trap())
-      return Warning{"a clean-up or a trap has released the lock, but the script goes on",
-                     "did the release run in a subshell, or lack an exit? The hold ends with the script even "
-                     "without a release"};
-    steps_.await_end_of_trap(was_released_ && !stop);
-    return warn_of_surviving_steps(steps_.survivors(stop.has_value()));
+    return warn_of_surviving_steps(steps_.survivors());
   }
   std::vector<pid_t> listeners() const override {
-    if (!shell_.has_ended()) return {shell_.pid()};
-    std::vector<pid_t> pids;
-    // A step's own log or pipeline is no place for a message to the script's user.
-    for (const ProcessFacts& step : steps_.to_stop())
-      if (errors_.empty() || link_target(step.path("fd/2")) == errors_) pids.push_back(step.pid);
-    return pids;
+    return shell_.has_ended() ? std::vector<pid_t>() : std::vector{shell_.pid()};
   }
-  pid_t listener_to_keep(bool can_lose_hold) const override { return steps_.listener_to_keep(can_lose_hold); }
+  pid_t listener_to_keep() const override { return listener_; }
   pid_t main_process() const override { return shell_.pid(); }
   std::optional<GuardedWork> for_guard(bool /*has_lease*/) override {
     return GuardedWork{.fds = {shell_.fd(), notices_.fd()},
@@ -170,7 +156,6 @@ class Script final : public KeptWork {
                        .keeps_stderr = true,
                        .last_resort = script_to_kill()};
   }
-  void note_release() override { was_released_ = true; }
   void close() override { steps_.untag_shell(); }
 
  private:
@@ -182,22 +167,26 @@ class Script final : public KeptWork {
     return getpgid(shell->pid) == shell->pid ? -shell->pid : shell->pid;
   }
 
-  bool goes_on_after_trap() const {
-    const auto still_tidies_up = [](const ProcessFacts& one) { return is_klock(one) || one.name == "rm"; };
-    const auto shell = was_released_ && !shell_.has_ended() ? facts_of(shell_.pid()) : std::nullopt;
-    return shell && ScriptText(*shell).releases_only_to_end() &&
-           !those_that_live_on({*shell}, k_rest_of_trap).empty() &&
-           std::ranges::none_of(all_descendants(shell->pid), still_tidies_up);
+  // Chooses the shell if its standard error is a pipe. After `exec 2> >(tee log)` the logger stands in for
+  // the shell, because a logger cannot end while we keep its input open.
+  void choose_listener(const ScriptSnapshot& script, const Steps& children) {
+    // A shell may just be starting its logger. A program that has taken the shell's place needs no step.
+    if (children.empty() && script.is_script) return;
+    const ino_t errors = script.shell.errors;
+    const auto logger = std::ranges::find_if(
+        children, [&](const Step& one) { return !one.is_earlier && one.input == errors; });
+    listener_ = logger == children.end() ? shell_.pid() : logger->pid;
+    if (errors == 0) listener_ = 0;
   }
 
   bool needs_lock() {
     if (notices_.has_arrived()) return steps_.prepare_release({});
     if (!shell_.has_ended()) {
-      steps_.record();
+      steps_.look();
       return true;
     }
-    if (!steps_.is_shell_gone()) steps_.on_shell_end();
-    return !steps_.to_stop().empty();
+    if (!steps_.is_shell_gone()) steps_.on_shell_end(false);
+    return is_our_proc() && steps_.were_cut_short();
   }
 
   // Nothing tells us when the shell starts a step. Mostly it does so when the step before has ended, so from
@@ -214,30 +203,28 @@ class Script final : public KeptWork {
     const Instant now = BootClock::now();
     if (now < next_check_) return;
     const Duration used = thread_processor_time();
-    steps_.record();
-    if (std::string errors = link_target(in_proc(shell_.pid(), "fd/2")); !errors.empty())
-      errors_ = std::move(errors);
+    steps_.look();
     // One check may be slow by chance, as on a busy virtual machine, and must not leave the next steps
     // unseen.
     const Duration cost = thread_processor_time() - used;
     const Duration usual_cost = std::min(cost, std::exchange(last_cost_, cost));
     rested_at_ = now + std::min(usual_cost * k_rest_factor, k_longest_step_pause);
     next_check_ = std::max(now + pauses_.next(), rested_at_);
-    if (!steps_socket_ && steps_.has_su_session())
+    if (!steps_socket_ && !steps_.notes().su_sessions.empty())
       steps_socket_ = above_stdio(bind_abstract(steps_address(options_.claim.token.id()), SOCK_DGRAM));
-    const pid_t youngest = steps_.youngest();
-    if (youngest == 0 || (step_ && step_->pid() == youngest)) return;
+    const Steps children = children_in(steps_.notes().last, shell_.pid());
+    choose_listener(steps_.notes().last, children);
+    if (children.empty() || (step_ && step_->pid() == children.back().pid)) return;
     step_.reset();
-    if (count_acquires(youngest) > k_most_acquires_followed) return;
-    if (auto step = ProcessHandle::open(youngest)) step_.emplace(*std::move(step));
+    if (count_acquires(children.back()) > k_most_acquires_followed) return;
+    if (auto step = ProcessHandle::open(children.back().pid)) step_.emplace(*std::move(step));
   }
 
   // Returns how many steps in a row, up to `step`, were seen to be `klock acquire`. A fork may yet become
   // one.
-  int count_acquires(pid_t step) {
-    const auto facts = facts_of(step);
-    if (!facts || facts->only_forked) return 0;
-    if (!runs_subcommand(*facts, "acquire")) return acquires_in_a_row_ = 0;
+  int count_acquires(const Step& step) {
+    if (step.only_forked) return 0;
+    if (!runs_subcommand(step, "acquire")) return acquires_in_a_row_ = 0;
     return ++acquires_in_a_row_;
   }
 
@@ -253,10 +240,9 @@ class Script final : public KeptWork {
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
-  std::string errors_;  // the shell's standard error at the last check, as /proc names it
+  pid_t listener_ = 0;  // see listener_to_keep()
   int acquires_in_a_row_ = 0;
-  bool was_released_ = false;  // by `klock release`
-  Duration last_cost_{};       // the processor time of the last check
+  Duration last_cost_{};  // the processor time of the last check
   Instant rested_at_{};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

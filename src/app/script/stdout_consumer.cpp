@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/stdout_consumer.hpp"
 
-#include "app/script/script_text.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/backoff.hpp"

@@ -62,7 +62,8 @@ constexpr std::string_view k_ignored_parameters =
     "pool_max_conn_lifetime, "
     "pool_max_conn_idle_time, default_query_exec_mode, binary_parameters, uselibpqcompat, supa, workaround, "
     "currentSchema, ApplicationName, prepareThreshold, reWriteBatchedInserts, connectTimeout, socketTimeout, "
-    "loginTimeout, tcpKeepAlive, targetServerType, reconnect";
+    "loginTimeout, tcpKeepAlive, targetServerType, reconnect, stringtype, preferQueryMode, "
+    "defaultRowFetchSize, autosave, preparedStatementCacheQueries, assumeMinServerVersion";
 
 // These are libpq's, and ignoring them would be wrong or less safe than the URL asks.
 constexpr std::string_view k_unsupported_parameters =
@@ -114,6 +115,14 @@ struct UrlParts {
 
 bool is_parameter(std::string_view parameter, std::string_view name) {
   return percent_decode(before_first(parameter, '=')) == name;
+}
+
+// The values of a parameter, as they are written.
+std::vector<std::string> values_of(const std::vector<std::string>& written, std::string_view name) {
+  std::vector<std::string> values;
+  for (const std::string& parameter : written)
+    if (is_parameter(parameter, name)) values.emplace_back(after_first(parameter, '='));
+  return values;
 }
 
 OrMistake<std::string> decoded(std::string_view text) {
@@ -178,6 +187,7 @@ void use_libpq_words(std::string& name, std::string& value) {
     if (value == "true") value = "require";
     if (value == "false") value = "disable";
   }
+  if (name == "channelBinding") name = "channel_binding";
   if (name == "sslmode" && value == "no-verify") value = "require";
 }
 
@@ -205,6 +215,10 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
         (value != "true" || !has_item("disable, allow, prefer", parameters["sslmode"])))
       continue;
     use_libpq_words(name, value);
+    // Of its two spellings, neither may weaken the other.
+    if (name == "channel_binding" && parameters[name] == "require" &&
+        !values_of(written, "channelBinding").empty())
+      continue;
     const auto* const known = std::find_if(std::begin(k_parameters), std::end(k_parameters),
                                            [&](const KnownParameter& one) { return one.name == name; });
     if (known == std::end(k_parameters)) return Unexpected(unknown_parameter(name, !may_be_password));
@@ -215,6 +229,52 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
     parameters[name] = std::move(value);
   }
   return {};
+}
+
+// SQLAlchemy writes "host=a:5432&host=b:5433". Beside libpq's own ports or lists, the last host= counts
+// alone.
+void take_repeated_hosts(const std::vector<std::string>& written, Parameters& parameters) {
+  std::vector<std::string> hosts = values_of(written, "host");
+  if (hosts.empty() || !values_of(written, "port").empty() || parameters.contains("hostaddr")) return;
+  std::vector<std::string> ports;
+  bool has_port = false;
+  for (std::string& host : hosts) {
+    host = percent_decode(host).value_or("");
+    has_port = !host.starts_with('/') && std::ranges::count(host, ':') == 1;
+    ports.push_back(has_port ? std::string(after_first(host, ':')) : parameters["port"]);
+    if ((host + ports.back()).find(',') != std::string::npos) return;
+    if (has_port) host.erase(host.find(':'));
+  }
+  // libpq and klock 0.2.0 can use such a URL too, and have their locks on its last host.
+  if (!has_port)
+    for (auto* const list : {&hosts, &ports}) std::rotate(list->begin(), list->end() - 1, list->end());
+  parameters["host"] = join(hosts, ",");
+  parameters["port"] = join(ports, ",");
+}
+
+// django-environ writes "postgres://USER@//DIRECTORY/DATABASE" for a socket, as for Cloud SQL.
+void take_socket_path(const UrlParts& parts, Parameters& parameters) {
+  std::string& path = parameters["dbname"];
+  const std::size_t slash = path.rfind('/');
+  if (!parts.place.starts_with("//") || slash == 0 || !values_of(parts.parameters, "host").empty()) return;
+  parameters["host"] = path.substr(0, slash);
+  path.erase(0, slash + 1);
+}
+
+// All that the URL says, as libpq's parameters.
+OrMistake<Parameters> parameters_of(const UrlParts& parts) {
+  Parameters parameters;
+  for (const auto& [name, written] : {std::pair<const char*, std::string_view>{"user", parts.user},
+                                      {"password", parts.password},
+                                      {"dbname", after_first(parts.place, '/')}}) {
+    KLOCK_TRY(value, decoded(written));
+    parameters[name] = std::move(value);
+  }
+  KLOCK_CHECK(add_hosts(before_first(parts.place, '/'), parameters));
+  take_socket_path(parts, parameters);
+  KLOCK_CHECK(add_parameters(parts.parameters, parameters));
+  take_repeated_hosts(parts.parameters, parameters);
+  return parameters;
 }
 
 // The parts of a list with commas, including the empty ones.
@@ -247,8 +307,7 @@ OrMistake<std::vector<PostgresHost>> hosts_in(Parameters& parameters) {
   std::vector<PostgresHost> hosts;
   for (std::size_t i = 0; i < names.size(); ++i) {
     PostgresHost host{names[i].empty() ? addresses[i] : names[i], addresses[i]};
-    host.has_port = !ports[i].empty();
-    if (host.has_port) host.port = to_number<std::uint16_t>(ports[i]).value_or(0);
+    if (!ports[i].empty()) host.port = to_number<std::uint16_t>(ports[i]).value_or(0);
     if (host.port == 0)
       return mistake("the port must be a number from 1 to 65535",
                      "after '://' write [USER[:PASSWORD]@]HOST[:PORT]/DATABASE");
@@ -316,15 +375,7 @@ Expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) {
         return !is_parameter(one, "password") && !is_parameter(one, "sslpassword") && hides_password(one);
       }))
     return mistake("'password=' does not begin a parameter", "write ?NAME=VALUE&NAME=VALUE");
-  Parameters parameters;
-  for (const auto& [name, written] : {std::pair<const char*, std::string_view>{"user", parts.user},
-                                      {"password", parts.password},
-                                      {"dbname", after_first(parts.place, '/')}}) {
-    KLOCK_TRY(value, decoded(written));
-    parameters[name] = std::move(value);
-  }
-  KLOCK_CHECK(add_hosts(before_first(parts.place, '/'), parameters));
-  KLOCK_CHECK(add_parameters(parts.parameters, parameters));
+  KLOCK_TRY(parameters, parameters_of(parts));
   KLOCK_TRY(hosts, hosts_in(parameters));
 
   PostgresUrl url;

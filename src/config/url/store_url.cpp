@@ -125,8 +125,7 @@ Expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
   if (const std::size_t at = authority.rfind('@'); at != std::string_view::npos) {
     // The end of such a password would be taken for the host, and so be shown and sent to a name server.
     if (authority.find("password=", authority.find('?')) < at)
-      return malformed("parameters after '?' are not supported",
-                       "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml");
+      return Unexpected(query_mistake("redis", "password="));
     if (!take_login(authority.substr(0, at), url))
       return malformed("bad percent-encoding before '@'", "in a password write % as %25");
     authority.remove_prefix(at + 1);
@@ -357,6 +356,11 @@ std::string with_usual_scheme(std::string text) {
     return with_postgres_scheme(std::move(text));
   std::string scheme = usual_spelling(std::string_view(text).substr(0, colon));
   if (scheme.starts_with("valkey")) scheme.replace(0, 6, "redis");
+  // Celery needs this parameter, which asks for the checks that klock always makes.
+  if (const std::size_t query = text.rfind('?');
+      scheme.starts_with("rediss") && query != std::string::npos &&
+      has_item("?ssl_cert_reqs=required, ?ssl_cert_reqs=CERT_REQUIRED", text.substr(query)))
+    text.erase(query);
   if (text.compare(0, colon, scheme) == 0) return text;
   const bool is_ours = has_item(
       "local, unix, redis, rediss, redis-sentinel, rediss-sentinel, redis-cluster, rediss-cluster, redlock, "

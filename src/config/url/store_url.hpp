@@ -72,7 +72,6 @@ struct PostgresHost {
   std::string name;          // a name, an address, or the directory of a socket; empty: libpq's directory
   std::string address = {};  // where to connect without looking `name` up (hostaddr); may be empty
   std::uint16_t port = 5432;
-  bool has_port = false;  // the URL names the port
   bool is_socket() const { return address.empty() && (name.empty() || name.starts_with('/')); }
   bool operator==(const PostgresHost&) const = default;
 };
@@ -85,6 +84,7 @@ struct PostgresUrl {
   std::vector<PostgresHost> hosts;  // at least one; of several, the one that accepts writes is used
   std::string user;
   Secret password;
+  bool has_pgpassword = false;  // the password is that of PGPASSWORD
   std::string database;
   std::string passfile;  // the file to use in place of ~/.pgpass
   std::optional<SslMode> ssl_mode;
@@ -111,8 +111,8 @@ using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, Redlo
 Result<StoreUrl> parse_store_url(const std::string& text);
 
 // Returns `text` with its scheme in the spelling that every version of klock understands: in lower case,
-// with "redis" for "valkey", and with "postgres" for each name of PostgreSQL. parse_store_url(),
-// without_login() and redact_url() call this function themselves.
+// with "redis" for "valkey", and with "postgres" for each name of PostgreSQL. Drops "?ssl_cert_reqs=required"
+// after "rediss". parse_store_url(), without_login() and redact_url() call this function themselves.
 std::string with_usual_scheme(std::string text);
 
 // Every Redis server in the URL, including the Sentinels' master, whose host is not known yet.

@@ -51,6 +51,8 @@ std::string query_advice(const std::string& scheme, std::string_view query) {
     return "for the Sentinels' password use KLOCK_SENTINEL_PASSWORD_FILE";
   if (has_part(names, "pass"))
     return "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml";
+  if (has_part(query, "ssl_cert_reqs") && scheme.starts_with("rediss"))
+    return "leave them out; klock always verifies the server, and --tls-ca names a private authority";
   if (has_part(names, "ssl") || has_part(names, "tls")) return "for TLS use rediss://HOST and --tls-ca";
   return has_part(names, "timeout") ? "use --store-timeout" : "leave them out";
 }
@@ -78,6 +80,10 @@ UrlMistake scheme_mistake(std::string_view url) {
           "write rediss instead of redis, and redlocks instead of redlock"};
 }
 
+UrlMistake query_mistake(const std::string& scheme, std::string_view query) {
+  return {"parameters after '?' are not supported", query_advice(scheme, query)};
+}
+
 std::optional<UrlMistake> usual_mistake(std::string_view url) {
   if (const std::string stray = stray_character(url); !stray.empty())
     return UrlMistake{"it " + stray, "remove that character"};
@@ -87,9 +93,7 @@ std::optional<UrlMistake> usual_mistake(std::string_view url) {
                    [&](const UrlForm& form) { return items_of(form.schemes).front() == scheme; }))
     return std::nullopt;
   const std::string_view rest = url.substr(std::max(scheme.size() + 3, url.rfind('@') + 1));
-  if (has_part(rest, "?"))
-    return UrlMistake{"parameters after '?' are not supported",
-                      query_advice(scheme, rest.substr(rest.find('?') + 1))};
+  if (has_part(rest, "?")) return query_mistake(scheme, rest.substr(rest.find('?') + 1));
   if (has_part(rest, "#") && scheme.ends_with("sentinel"))
     return UrlMistake{"'#' is not supported", k_sentinel_form};
   if (has_part(rest, "::") && !has_part(rest, "["))

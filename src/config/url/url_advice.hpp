@@ -17,6 +17,9 @@ struct UrlMistake {
 // Explains a URL that does not begin with "local:", "redis://" or another of klock's schemes.
 UrlMistake scheme_mistake(std::string_view url);
 
+// Explains that a Redis URL takes no parameters, and where the setting in `query` goes instead.
+UrlMistake query_mistake(const std::string& scheme, std::string_view query);
+
 // Looks for a well-known mistake in a malformed URL. Returns nullopt if there is nothing better to say than
 // the parser's own reason.
 std::optional<UrlMistake> usual_mistake(std::string_view url);

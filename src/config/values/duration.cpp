@@ -165,11 +165,6 @@ std::optional<Duration> parse_duration(std::string_view text, Duration limit) {
   return sum_of_units(text, limit);
 }
 
-bool ends_with_iso_months(std::string_view text) {
-  return text.find_first_of("Pp") == 0 && text.find_first_of("Tt") == text.npos &&
-         text.find_last_of("Mm") == text.size() - 1;
-}
-
 std::string format_duration(Duration value) {
   if (value < Duration::zero()) return "-" + format_duration(-value);
   if (value == Duration::zero()) return "0s";

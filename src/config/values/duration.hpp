@@ -17,9 +17,6 @@ inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
 // than `limit`. `limit` may be up to 100 years.
 std::optional<Duration> parse_duration(std::string_view text, Duration limit = k_longest_duration);
 
-// Whether `text` is like "P5M", which is five months in ISO 8601, and easily written for "PT5M".
-bool ends_with_iso_months(std::string_view text);
-
 // Formats `value` for messages, without rounding and with a single unit: "2m", "90s", "1.5s", "200ms".
 std::string format_duration(Duration value);
 

@@ -62,18 +62,6 @@ Status add_range(const std::string& word, std::vector<std::string>& items) {
 
 }  // namespace
 
-std::string item_like_a_range(const std::vector<std::string>& items) {
-  for (const std::string& item : items) {
-    // Items such as rack1-3 and rack1-4 are names.
-    const std::string start = item.substr(0, item.rfind('-') + 1);
-    const auto is_sibling = [&](const std::string& other) {
-      return other != item && other.starts_with(start);
-    };
-    if (is_range_with_stem(item) && std::ranges::none_of(items, is_sibling)) return item;
-  }
-  return {};
-}
-
 Result<std::vector<std::string>> parse_items(std::string_view list) {
   if (list.empty()) return bad_list("the list is empty; is a shell variable unset?");
   if (list.starts_with(',') || list.ends_with(',') || list.find(",,") != std::string_view::npos)

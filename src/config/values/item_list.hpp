@@ -16,7 +16,4 @@ inline constexpr std::size_t k_most_items = 256;
 // zeros keeps that width. Gives 1 to k_most_items items. Errors: usage.
 Result<std::vector<std::string>> parse_items(std::string_view list);
 
-// Returns an item that was probably meant as a range, such as gpu0-gpu3, or "" if there is none.
-std::string item_like_a_range(const std::vector<std::string>& items);
-
 }  // namespace klock

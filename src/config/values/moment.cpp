@@ -255,19 +255,6 @@ std::optional<Duration> time_ago(std::string_view text) {
 
 }  // namespace
 
-bool looks_like_a_range(std::string_view typed) {
-  const std::size_t dash = typed.rfind('-');
-  if (dash == typed.npos || std::ranges::count(typed, ':') > 2) return false;
-  std::string_view from = typed.substr(0, typed.find_last_not_of(' ', dash - 1) + 1);
-  from.remove_prefix(from.rfind(' ') + 1);
-  std::string_view to = typed.substr(dash + 1);
-  TimeOfDay first;
-  TimeOfDay last;
-  // PostgreSQL writes an offset as -05, but only after seconds.
-  return std::ranges::count(from, ':') == 1 && take_time(from, first) &&
-         (to.size() <= 2 || take_time(to, last));
-}
-
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {
   const std::string lower = usual_spelling(typed);
   const std::string separated = with_separators(lower);

@@ -21,7 +21,4 @@ struct Moment {
 // time. Blocking: reads the time zone's file.
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms = 0);
 
-// Whether a time with an offset from UTC may be meant as a range, as "22:00-06:00" may.
-bool looks_like_a_range(std::string_view typed);
-
 }  // namespace klock

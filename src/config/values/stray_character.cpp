@@ -79,12 +79,8 @@ bool is_in_quotes(std::string_view text) {
   return last > 0 && is_quote(text) && is_quote(text.substr(last));
 }
 
-bool begins_with_typographic_dash(std::string_view text) {
-  return !text.empty() && is_typographic_dash(decode_utf8(text).value);
-}
-
 bool has_typographic_dash(std::string_view text) {
-  while (!text.empty() && !begins_with_typographic_dash(text)) text.remove_prefix(1);
+  while (!text.empty() && !is_typographic_dash(decode_utf8(text).value)) text.remove_prefix(1);
   return !text.empty();
 }
 
@@ -97,27 +93,6 @@ bool is_utf16(std::string_view text) {
   return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
          (text.size() >= 4 && (text[0] == '\0') != (text[1] == '\0') &&
           (text[2] == '\0') != (text[3] == '\0'));
-}
-
-std::string accident_in(std::string_view text) {
-  if (std::string stray = stray_character(text); !stray.empty()) return stray;
-  if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
-  if (text.find(" #") != text.npos || text.find(" ;") != text.npos) return "contains a comment";
-  if (text.ends_with(';') || text.ends_with(',')) return std::string("ends with '") + text.back() + "'";
-  if (text.ends_with("\\n")) return "ends with an escaped line break";
-  if (text.starts_with('=')) return "begins with '='";
-  if (text.starts_with("local:") && text.find('=', text.find('?')) != text.npos)
-    return "has a parameter in its path";
-  // A line may also have been appended to a file of variables that lacks its last line end.
-  if (text.find(" KLOCK_") != text.npos || text.find('=', text.find("KLOCK_")) != text.npos)
-    return "contains another variable";
-  if (is_word_for_nothing(text.substr(0, text.find_last_not_of(":/-_") + 1)))
-    return "is a program's word for a missing value";
-  return has_unexpanded_variable(text) ? "contains a variable that was not expanded" : "";
-}
-
-bool is_word_for_nothing(std::string_view text) {
-  return text == "null" || text == "undefined" || text == "None" || text == "<nil>" || text == "<no value>";
 }
 
 bool has_unexpanded_variable(std::string_view text) {

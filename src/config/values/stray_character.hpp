@@ -3,7 +3,6 @@
 // variables that is not read by a shell. Does no I/O, and its descriptions quote nothing else from the text.
 #pragma once
 
-#include <cctype>
 #include <string>
 #include <string_view>
 
@@ -17,21 +16,13 @@ std::string describe_look_alike(char32_t code);
 // quote", "contains an invisible character (U+200B)". Returns "" if there is no such character.
 std::string stray_character(std::string_view text);
 
-// Like stray_character(), and also finds what a shell would have removed or replaced, while cron and
-// `docker --env-file` pass it on: a comment, a variable, or an option in the place of an empty variable.
-std::string accident_in(std::string_view text);
-
 // Whether `text` has something that a shell, Kubernetes or a template should have replaced: $NAME, $name,
 // ${name}, $(name), `command` or {{name}}.
 bool has_unexpanded_variable(std::string_view text);
 
-// Whether `text` is what jq, JavaScript, Python or Go print for a missing value.
-bool is_word_for_nothing(std::string_view text);
-
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 
-bool begins_with_typographic_dash(std::string_view text);
 bool has_typographic_dash(std::string_view text);
 
 // Leaves out the byte order mark of UTF-8, if `text` begins with it.
@@ -40,13 +31,5 @@ std::string_view without_byte_order_mark(std::string_view text);
 // Guesses whether `text`, the start of a file, is UTF-16: from a byte order mark, or from NULs in its first
 // four bytes.
 bool is_utf16(std::string_view text);
-
-// Whether `value` looks like "-n", "--ttl" or "--". An option gets such a value by accident: in `--prefix $P
-// -n` with an empty $P, the next option becomes the value.
-inline bool looks_like_an_option(std::string_view value) {
-  const std::size_t name = value.find_first_not_of('-');
-  if (name == value.npos) return value == "--";
-  return (name == 1 || name == 2) && std::isalpha(static_cast<unsigned char>(value[name])) != 0;
-}
 
 }  // namespace klock

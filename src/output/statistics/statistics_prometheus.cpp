@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: MIT
 // The output of `klock stats --prometheus`. statistics_prometheus() is declared in
 // output/statistics/statistics.hpp.
+#include "output/prometheus.hpp"
 #include "output/statistics/statistics.hpp"
-#include "util/text/unicode.hpp"
 
 #include <algorithm>
-#include <array>
-#include <cstdio>
 #include <string_view>
 
 namespace klock {
@@ -15,36 +13,6 @@ namespace {
 // One Prometheus bucket combines this many of klock's buckets, and so spans two doublings of the time.
 // Prometheus has no use for finer buckets.
 constexpr std::size_t k_buckets_per_step = 8;
-
-// Makes `text` a valid label value. Backslashes, quotes and newlines are escaped. Invalid UTF-8 and other
-// control characters, which a terminal might obey, become U+FFFD.
-std::string label_value(std::string_view text) {
-  std::string value;
-  while (!text.empty()) {
-    const auto [code, length] = decode_utf8(text);
-    if (length == 0 || (is_control(code) && text[0] != '\n'))
-      value += "\xEF\xBF\xBD";
-    else if (text[0] == '\\' || text[0] == '"')
-      value.append(1, '\\').append(1, text[0]);
-    else if (text[0] == '\n')
-      value += "\\n";
-    else
-      value += text.substr(0, length);
-    text.remove_prefix(std::max<std::size_t>(length, 1));
-  }
-  return value;
-}
-
-std::string seconds(std::uint64_t ms) {
-  std::array<char, 40> text{};
-  std::snprintf(text.data(), text.size(), "%llu.%03llu", static_cast<unsigned long long>(ms / 1000),
-                static_cast<unsigned long long>(ms % 1000));
-  return text.data();
-}
-
-std::string header(const std::string& name, const char* help, const char* type) {
-  return "# HELP " + name + " " + help + "\n# TYPE " + name + " " + type + "\n";
-}
 
 class Exposition {
  public:
@@ -82,9 +50,9 @@ class Exposition {
   }
 
   void timestamp(const std::string& name, const char* help, std::int64_t GroupStatistics::*wall_ms) {
-    text_ += header(name, help, "gauge");
+    text_ += metric_header(name, help, "gauge");
     for (const GroupStatistics& group : groups_)
-      text_ += name + labels(group) + " " + seconds(static_cast<std::uint64_t>(group.*wall_ms)) + "\n";
+      text_ += name + labels(group) + " " + metric_seconds(static_cast<std::uint64_t>(group.*wall_ms)) + "\n";
   }
 
   void gauges(const Activities& activities) {
@@ -95,19 +63,19 @@ class Exposition {
       sum.oldest_hold = std::max(sum.oldest_hold, activity.oldest_hold);
       sum.waiters += activity.waiters;
     }
-    text_ +=
-        header("klock_oldest_hold_seconds", "Age of the oldest current hold; 0 if nothing is held.", "gauge");
+    text_ += metric_header("klock_oldest_hold_seconds",
+                           "Age of the oldest current hold; 0 if nothing is held.", "gauge");
     for (const auto& [group, activity] : labelled)
       text_ += "klock_oldest_hold_seconds" + labels(group) + " " +
-               seconds(static_cast<std::uint64_t>(activity.oldest_hold.count())) + "\n";
-    text_ += header("klock_waiters", "Claims that wait in the queues.", "gauge");
+               metric_seconds(static_cast<std::uint64_t>(activity.oldest_hold.count())) + "\n";
+    text_ += metric_header("klock_waiters", "Claims that wait in the queues.", "gauge");
     for (const auto& [group, activity] : labelled)
       text_ += "klock_waiters" + labels(group) + " " + std::to_string(activity.waiters) + "\n";
   }
 
   void events() {
     const std::string name = "klock_events_total";
-    text_ += header(name, "What happened to locks, by kind of event.", "counter");
+    text_ += metric_header(name, "What happened to locks, by kind of event.", "counter");
     for (const GroupStatistics& group : groups_)
       for (std::size_t kind = 0; kind < group.counts.size(); ++kind)
         text_ += name +
@@ -117,13 +85,13 @@ class Exposition {
 
   template <class Value>
   void counter(const std::string& name, const char* help, Value value) {
-    text_ += header(name, help, "counter");
+    text_ += metric_header(name, help, "counter");
     for (const GroupStatistics& group : groups_)
       text_ += name + labels(group) + " " + std::to_string(value(group)) + "\n";
   }
 
   void histogram(const std::string& name, const char* help, Histogram GroupStatistics::*member) {
-    text_ += header(name, help, "histogram");
+    text_ += metric_header(name, help, "histogram");
     for (const GroupStatistics& group : groups_) {
       const Histogram& times = group.*member;
       std::uint64_t below = 0;
@@ -132,12 +100,12 @@ class Exposition {
         if (bucket % k_buckets_per_step != k_buckets_per_step - 1 || bucket + 1 == times.counts.size())
           continue;
         const auto bound = static_cast<std::uint64_t>(Histogram::upper_bound(bucket).count());
-        text_ += name + "_bucket" + labels(group, ",le=\"" + seconds(bound) + "\"") + " " +
+        text_ += name + "_bucket" + labels(group, ",le=\"" + metric_seconds(bound) + "\"") + " " +
                  std::to_string(below) + "\n";
       }
       const std::string total = std::to_string(times.total());
       text_ += name + "_bucket" + labels(group, ",le=\"+Inf\"") + " " + total + "\n";
-      text_ += name + "_sum" + labels(group) + " " + seconds(times.sum_ms) + "\n";
+      text_ += name + "_sum" + labels(group) + " " + metric_seconds(times.sum_ms) + "\n";
       text_ += name + "_count" + labels(group) + " " + total + "\n";
     }
   }

@@ -150,12 +150,8 @@ std::string time_of_day(std::int64_t wall_ms) {
 }
 
 FrameLine top_line(const WatchPicture& picture, std::size_t width) {
-  std::size_t held = 0;
-  std::size_t waiting = 0;
-  for (const LockState& state : picture.states) {
-    held += state.occupancy == Occupancy::held ? 1 : 0;
-    waiting += state.waiters.size();
-  }
+  const auto held = std::ranges::count(picture.states, Occupancy::held, &LockState::occupancy);
+  const std::size_t waiting = distinct_waiters(picture.states).size();
   const bool failed = picture.failed_wall_ms != 0;
   std::string text = time_of_day(picture.wall_ms) + "  " + std::to_string(held) + " held, " +
                      std::to_string(waiting) + " waiting  ";

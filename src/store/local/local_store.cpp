@@ -2,6 +2,7 @@
 #include "store/local/local_store.hpp"
 
 #include "holder/identity.hpp"
+#include "lease/jobs/job_record.hpp"
 #include "lease/name.hpp"
 #include "proc/process_facts.hpp"
 #include "store/local/admin/directory_doctor.hpp"
@@ -10,6 +11,7 @@
 #include "store/local/cross_user/other_users.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
+#include "store/local/history/job_file.hpp"
 #include "store/local/history/markers.hpp"
 #include "store/local/history/statistics_file.hpp"
 #include "store/local/lockfile/newest_file.hpp"
@@ -42,7 +44,7 @@ constexpr Capabilities k_capabilities{.leases = false,
                                       .logs_events = false,
                                       .no_replicas = "the store of this host has no replicas"};
 
-class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, NewestStore {
+class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore {
  public:
   LocalStore(const std::string& directory, std::string prefix, const std::string& cross_user)
       : LockStore(k_capabilities),
@@ -50,6 +52,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
         markers_(directory),
         events_(directory),
         statistics_(directory),
+        jobs_(directory, prefix),
         prefix_(std::move(prefix)) {}
 
   std::string describe() const override { return "local:" + directory_->path(); }
@@ -70,7 +73,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
                                             std::span<const Holder> holders) override {
     return evict_local(*directory_, request, holders);
   }
-  Facets facets() override { return {this, this, this, this}; }
+  Facets facets() override { return {this, this, this, this, this}; }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
@@ -84,11 +87,14 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     std::vector<Finding> findings = examine_directory(*directory_);
-    for (const auto& fault : {events_.examine(), statistics_.examine(), markers_.examine()})
+    for (const auto& fault : {events_.examine(), statistics_.examine(), jobs_.examine(), markers_.examine()})
       if (fault) findings.push_back(*fault);
     if (!directory_->cross_user().empty())
       findings.push_back(examine_cross_user_directory(directory_->cross_user()));
     return findings;
+  }
+  Status check_access(const Claim& claim, Instant) override {
+    return directory_->check_writable(claim.lock.key);
   }
   Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
     const std::vector<Event> unlogged = log_expired({});
@@ -97,8 +103,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return groups;
   }
   Status record(const Event& event, Instant, Interrupt) override {
+    if (const std::string line = job_line(event); !line.empty())
+      static_cast<void>(jobs_.append(event.job->name, line));
     auto logged = events_.append(event);
-    if (event.kind == EventKind::stop_requested) return logged;
+    if (!is_counted(event.kind)) return logged;
     auto counted = statistics_.add(group_of(event.lock.name, event.group), event);
     return logged ? counted : logged;
   }
@@ -109,12 +117,30 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     page.merge(unlogged);
     return page;
   }
+  Result<StoredJobs> read_jobs(const std::string& name, Instant) override { return jobs_.read(name); }
+  Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
+    KLOCK_CHECK(directory_->prepare());
+    return jobs_.append(name, lines);
+  }
+  Result<bool> forget_job(const std::string& name, Instant) override { return jobs_.forget(name); }
+  Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant) override {
+    KLOCK_CHECK(directory_->prepare());
+    return markers_.put(lock.key, {k_pause_key, time}, who);
+  }
+  Result<bool> resume(const LockName& lock, Instant) override {
+    return markers_.clear(lock.key, k_pause_key);
+  }
 
  private:
   std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
     return std::make_shared<const LocalClaim>(directory_, markers_, events_, prefix_, std::move(claim));
   }
-  Result<LockState> read_state(const LockName& lock, QueueDetail detail) const;
+  Result<LockState> read_state(const LockName& lock, QueueDetail detail) const {
+    KLOCK_TRY(state, read_holds(lock, detail));
+    state.pause = markers_.pause_of(lock.key);
+    return state;
+  }
+  Result<LockState> read_holds(const LockName& lock, QueueDetail detail) const;
   std::vector<Event> find_expired(const std::function<bool(const Event&)>& is_wanted);
   std::vector<Event> log_expired(const std::set<std::string>& known);
 
@@ -122,6 +148,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const Markers markers_;
   const EventFile events_;
   const StatisticsFile statistics_;
+  const JobFile jobs_;
   const std::string prefix_;
 };
 
@@ -135,7 +162,7 @@ Result<std::vector<LockState>> LocalStore::inspect_each(const std::vector<LockNa
   return states;
 }
 
-Result<LockState> LocalStore::read_state(const LockName& lock, QueueDetail detail) const {
+Result<LockState> LocalStore::read_holds(const LockName& lock, QueueDetail detail) const {
   const std::string file_name = lock_file_name(lock.key);
   CrossUserLock cross_user(directory_->cross_user(), file_name);
   const auto is_complete = [&](const LockState& ours) {

@@ -2,6 +2,7 @@
 #include "store/postgres/postgres_backend.hpp"
 
 #include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/jobs.hpp"
 #include "store/postgres/sql/upkeep.hpp"
 #include "store/rules/driver/transaction.hpp"
 #include "util/random.hpp"
@@ -19,45 +20,55 @@ constexpr Duration k_idle_time = Milliseconds(5);
 constexpr Duration k_preparation_time = Milliseconds(150);
 // Shorter than one try of a renewal with the default lease.
 constexpr Duration k_pooled_turn = std::chrono::seconds(2);
+// So many observers stay connected beside the waiters of a long queue.
+constexpr std::size_t k_least_observers = 3;
 
 }  // namespace
 
 Result<rules::Record> PostgresBackend::read(const rules::Query& query, Limits limits) {
-  return read_record(database_, query, limits);
+  return read_record(database(), query, limits);
 }
 
 Result<rules::WriteReply> PostgresBackend::write(const std::string& key, const rules::Record& read,
                                                  const rules::Change& change, Limits limits) {
   has_written_ = true;
-  return write_change(database_, prefix_, key, read, change, limits);
+  return write_change(database(), prefix_, key, read, change, limits);
 }
 
 // A process that waits has time to prepare what it will do next.
 Result<Wake> PostgresBackend::wait(Instant until, Interrupt interrupt) {
-  if (database_.may_prepare() && until > BootClock::now() + k_preparation_time) {
-    KLOCK_TRY(wake, database_.wait(BootClock::now() + k_idle_time, interrupt));
+  connection_->close_if_all_rest();
+  if (database().may_prepare() && until > BootClock::now() + k_preparation_time) {
+    KLOCK_TRY(wake, connection_->wait(this, BootClock::now() + k_idle_time, interrupt));
     if (wake != Wake::timeout) return wake;
-    prepare_hand_over(database_, {until, interrupt});
+    prepare_hand_over(database(), {until, interrupt});
   }
-  return database_.wait(until, interrupt);
+  return connection_->wait(this, until, interrupt);
 }
 
 // The application needs connections too.
 std::size_t PostgresBackend::kept_connections() const {
-  return std::max<std::size_t>(database_.max_connections() / 3, 1);
+  return std::max<std::size_t>(database().max_connections() / 3, 1);
 }
 
 // A pooler in session mode does not tell that others wait for our session. Among them may be the holder, or
 // its job.
 bool PostgresBackend::is_crowded(Limits limits) {
-  if (database_.is_pooled()) return BootClock::now() >= database_.connected_at() + k_pooled_turn;
-  return database_.count_sessions(limits) > kept_connections();
+  if (database().is_pooled()) return BootClock::now() >= database().connected_at() + k_pooled_turn;
+  return database().count_sessions(limits) > kept_connections();
 }
 
 // The sessions alone would also count a burst of waiters, which soon disconnect.
 bool PostgresBackend::is_crowded_by_holders(Limits limits) {
-  return !database_.is_pooled() && database_.count_sessions(limits) > 2 * kept_connections() &&
-         count_locks_in_use(database_, limits).value_or(0) > kept_connections();
+  return !database().is_pooled() && database().count_sessions(limits) > 2 * kept_connections() &&
+         count_locks_in_use(database(), limits).value_or(0) > kept_connections();
+}
+
+// The oldest observers stay, so that they do not all leave and return together.
+bool PostgresBackend::is_crowded_for_observer(Limits limits) {
+  if (database().is_pooled()) return is_crowded(limits);
+  const auto [sessions, earlier] = database().count_as_observer(limits);
+  return sessions > kept_connections() || (sessions > rules::k_awake_waiters && earlier >= k_least_observers);
 }
 
 void PostgresBackend::finish(Limits limits) {
@@ -67,15 +78,19 @@ void PostgresBackend::finish(Limits limits) {
 }
 
 Status PostgresBackend::tidy(Limits limits) {
-  KLOCK_TRY(counted, read_statistics(database_, prefix_, k_events_to_count, limits));
-  KLOCK_CHECK(store_statistics(database_, prefix_, counted, limits));
+  static_cast<void>(tidy_job_rows(database(), prefix_, limits));
+  KLOCK_TRY(counted, read_statistics(database(), prefix_, k_events_to_count, limits));
+  KLOCK_CHECK(store_statistics(database(), prefix_, counted, limits));
   // The rules remove what has expired in a lock that nobody asks for any more, as they log the ends of holds.
-  KLOCK_TRY(abandoned, read_records(database_, prefix_, Selection::abandoned, limits));
+  KLOCK_TRY(abandoned, read_records(database(), prefix_, Selection::abandoned, limits));
+  KLOCK_CHECK(sweep_single_entries(database(), prefix_, abandoned, limits));
+  KLOCK_CHECK(delete_old_rows(database(), limits));
   for (const rules::Record& record : abandoned) {
+    if (record.entries.size() == 1) continue;
     rules::Tries tries;
     KLOCK_CHECK(rules::transact(*this, {record.entries.front().lock.key}, rules::sweep, limits, tries));
   }
-  return delete_old_rows(database_, limits);
+  return {};
 }
 
 }  // namespace klock::postgres

@@ -2,39 +2,48 @@
 // PostgreSQL as the backend of the rules.
 #pragma once
 
+#include "store/postgres/shared_connection.hpp"
 #include "store/postgres/sql/records.hpp"
 
 namespace klock::postgres {
 
 class PostgresBackend final : public rules::Backend {
  public:
-  PostgresBackend(const MadeTarget& target, std::string prefix)
-      : database_(target), prefix_(std::move(prefix)) {}
+  PostgresBackend(std::shared_ptr<SharedConnection> connection, std::string prefix)
+      : connection_(std::move(connection)), prefix_(std::move(prefix)) {}
+  ~PostgresBackend() override { connection_->leave(this); }
 
   Result<rules::Record> read(const rules::Query& query, Limits limits) override;
   Result<rules::WriteReply> write(const std::string& key, const rules::Record& read,
                                   const rules::Change& change, Limits limits) override;
   Result<std::uint64_t> claim_priority(const std::string& key, Time time, Limits limits) override {
-    return write_priority(database_, key, time, limits);
+    return write_priority(database(), key, time, limits);
   }
 
-  void listen_for(const std::string& id) override { database_.listen_for(id); }
-  bool can_listen() const override { return !database_.is_pooled(); }
-  bool is_listening() const override { return database_.is_listening(); }
+  void listen_for(const std::string& id) override { database().listen_for(id); }
+  bool can_listen() const override { return !database().is_pooled(); }
+  bool is_listening() const override { return database().is_listening(); }
   Result<Wake> wait(Instant until, Interrupt interrupt) override;
 
-  void disconnect() override { database_.disconnect(); }
+  void disconnect() override { connection_->leave(this); }
+  void rest() override { connection_->rest(this); }
   std::size_t kept_connections() const override;
   bool is_crowded(Limits limits) override;
   bool is_crowded_by_holders(Limits limits) override;
   void finish(Limits limits) override;
 
-  Database& database() { return database_; }
+  // Like is_crowded(), for a process that polls a lock without standing in its queue.
+  bool is_crowded_for_observer(Limits limits);
+
+  // See SharedConnection::join() and hand_over().
+  void join_connection() { connection_->join(this); }
+  void take_connection() { connection_ = connection_->hand_over(this); }
+  Database& database() const { return connection_->database(); }
 
  private:
   Status tidy(Limits limits);
 
-  Database database_;
+  std::shared_ptr<SharedConnection> connection_;
   const std::string prefix_;
   bool has_written_ = false;
 };

@@ -2,22 +2,23 @@
 #include "store/postgres/postgres_store.hpp"
 
 #include "config/url/postgres_url.hpp"
+#include "lease/jobs/job_record.hpp"
 #include "store/postgres/doctor/doctor.hpp"
-#include "store/postgres/postgres_backend.hpp"
+#include "store/postgres/postgres_acquisition.hpp"
 #include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/jobs.hpp"
 #include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/schema.hpp"
-#include "store/rules/driver/session.hpp"
+#include "util/backoff.hpp"
+#include "util/random.hpp"
 
 #include <algorithm>
-#include <atomic>
 
 namespace klock::postgres {
 namespace {
 
 constexpr Capabilities k_capabilities{
     .name = "PostgreSQL",
-    .has_advisory_locks = true,
     .no_replicas = "PostgreSQL does not need it: name a synchronous standby in synchronous_standby_names"};
 constexpr std::size_t k_all_events = INT32_MAX;
 
@@ -25,22 +26,25 @@ bool has_expired_hold(const rules::Record& record) {
   return std::ranges::count(rules::sweep(record).events, EventKind::expired, &Event::kind) > 0;
 }
 
-class Store final : public LockStore, MarkerStore, NewestStore, History {
+class Store final : public LockStore, MarkerStore, NewestStore, History, JobStore {
  public:
-  Store(const PostgresUrl& url, const std::string& prefix)
+  Store(const PostgresUrl& url, const std::string& prefix, const std::function<void(const Error&)>& warn)
       : LockStore(k_capabilities),
-        target_(make_target(url)),
+        target_(make_target(url, warn)),
         description_(target_ ? (*target_)->describe : describe_postgres_url(url)),
         prefix_(prefix),
-        backend_(target_, prefix) {}
+        backend_(connection_, prefix) {}
 
   std::string describe() const override { return description_; }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    if (!has_acquired_.exchange(true)) database().disconnect();
-    return std::make_unique<SessionAcquisition<rules::Session>>(session_for(std::move(claim)));
+    auto backend = make_backend(claim.shares_connection && !allows_stale_reads_);
+    return std::make_unique<PostgresAcquisition>(std::move(backend), std::move(claim));
   }
-  std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
+  std::unique_ptr<Hold> attach(Claim claim) override {
+    return std::make_unique<rules::Session>(make_backend(false), std::move(claim));
+  }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
+    allows_stale_reads_ = true;
     database().allow_stale_reads(on_stale_read);
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
@@ -49,6 +53,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
   }
   Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                               Interrupt interrupt) override;
+  Instant rest(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
@@ -56,12 +61,18 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
     return done(rules::evict_all(backend_, request, holders));
   }
   Facets facets() override {
-    return {.markers = this, .history = this, .diagnostics = &doctor_, .newest = this};
+    return {.markers = this, .history = this, .diagnostics = &doctor_, .newest = this, .jobs = this};
   }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
     return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
+  }
+  Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override {
+    const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim); };
+    rules::Tries tries;
+    return done(rules::transact(backend_, {.key = claim.lock.key, .once = claim.once->key, .is_urgent = true},
+                                decide, {deadline, interrupt}, tries));
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
     return done(delete_marker(database(), lock.key, key, {deadline}));
@@ -71,21 +82,38 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
     return done(raise_newest_text(database(), lock.key, text, {deadline, interrupt}));
   }
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override {
-    return done(record_event(database(), prefix_, event, {deadline, interrupt}));
+    Status recorded = record_event(database(), prefix_, event, {deadline, interrupt});
+    connection_->close_if_unused();  // a job that runs without the store needs it no further
+    return recorded;
   }
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override {
+    return done(read_job_rows(database(), prefix_, name, {deadline}));
+  }
+  Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override {
+    return done(append_job_row(database(), prefix_, name, lines, {deadline}));
+  }
+  Result<bool> forget_job(const std::string& name, Instant deadline) override {
+    return done(delete_job_row(database(), prefix_, name, {deadline}));
+  }
+  Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override {
+    return done(write_pause(database(), lock.key, who, time, {deadline}));
+  }
+  Result<bool> resume(const LockName& lock, Instant deadline) override {
+    return clear_marker(lock, k_pause_key, deadline);
+  }
 
  private:
   Database& database() { return backend_.database(); }
-  std::unique_ptr<rules::Session> session_for(Claim claim) const {
-    return std::make_unique<rules::Session>(std::make_unique<PostgresBackend>(target_, prefix_),
-                                            std::move(claim));
+  std::unique_ptr<PostgresBackend> make_backend(bool shares) const {
+    return std::make_unique<PostgresBackend>(
+        shares ? connection_ : std::make_shared<SharedConnection>(target_), prefix_);
   }
-  // Ends a call. A process that waits for a lock or holds it keeps no second connection for the other calls.
+  // Ends a call. A process that holds a lock keeps no second connection for the other calls.
   template <class Outcome>
   Outcome done(Outcome outcome) {
-    if (has_acquired_) database().disconnect();
+    if (connection_->has_handed_over()) connection_->close_if_unused();
     return outcome;
   }
   Result<std::vector<Event>> expired_holds(Limits limits);
@@ -94,9 +122,20 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
   Doctor doctor_{target_};
   const std::string description_;
   const std::string prefix_;
+  const std::shared_ptr<SharedConnection> connection_ = std::make_shared<SharedConnection>(target_);
   PostgresBackend backend_;
-  std::atomic<bool> has_acquired_ = false;  // as with the other stores, several threads may call acquire()
+  Backoff offline_pauses_{std::chrono::seconds(1), std::chrono::seconds(5)};
+  bool allows_stale_reads_ = false;
 };
+
+// The pause is up to twice as long by chance, or those that have started together would log in together.
+Instant Store::rest(Instant deadline, Interrupt interrupt) {
+  if (!database().is_connected() || !backend_.is_crowded_for_observer({deadline, interrupt})) return {};
+  connection_->close_if_unused();
+  if (database().is_pooled()) return {};
+  const Duration pause = offline_pauses_.next();
+  return BootClock::now() + pause + Duration(random_below(static_cast<std::uint64_t>(pause.count())));
+}
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
@@ -117,7 +156,7 @@ Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& 
 
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
-  KLOCK_TRY(records, done(read_records(database(), prefix_, Selection::all, {deadline, interrupt})));
+  KLOCK_TRY(records, done(read_records(database(), prefix_, Selection::in_use, {deadline, interrupt})));
   std::vector<LockState> states;
   for (const rules::Record& record : records) {
     LockName lock = record.entries.front().lock;
@@ -164,8 +203,9 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
 }  // namespace klock::postgres
 
 std::unique_ptr<klock::LockStore> klock::open_postgres_store(const PostgresUrl& url,
-                                                             const std::string& prefix) {
-  return std::make_unique<postgres::Store>(url, prefix);
+                                                             const std::string& prefix,
+                                                             const std::function<void(const Error&)>& warn) {
+  return std::make_unique<postgres::Store>(url, prefix, warn);
 }
 
 klock::Result<std::string> klock::postgres_setup_sql(const PostgresUrl& url) {

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/redis_store.hpp"
 
+#include "lease/jobs/job_record.hpp"
 #include "lease/name.hpp"
 #include "store/redis/client/client.hpp"
+#include "store/redis/client/job_records.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/query/event_log.hpp"
 #include "store/redis/query/expired_holds.hpp"
@@ -12,7 +14,9 @@
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
 #include "store/redis/schema/scripts.hpp"
+#include "store/redis/session/access_check.hpp"
 #include "store/redis/session/fallback_session.hpp"
+#include "store/redis/session/transaction_log.hpp"
 
 #include <algorithm>
 
@@ -27,10 +31,12 @@ Error plain_error(Fault&& fault) {
   return std::move(fault.error);
 }
 
-class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore {
+class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore {
  public:
   Store(Topology topology, const std::string& prefix)
-      : LockStore({.forgets_groups = true}), topology_(std::move(topology)), prefix_(prefix) {}
+      : LockStore({.may_hide_locks = true, .group_life = k_least_group_life}),
+        topology_(std::move(topology)),
+        prefix_(prefix) {}
 
   std::string describe() const override { return redis::describe(topology_); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
@@ -47,10 +53,11 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {this, this, this, this}; }
+  Facets facets() override { return {this, this, this, this, this}; }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
+  Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override;
@@ -58,6 +65,16 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
+  Status check_access(const Claim& claim, Instant deadline) override {
+    return redis::check_access(topology_, prefix_, claim, Scripting::optional, deadline, {});
+  }
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override;
+  Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override;
+  Result<bool> forget_job(const std::string& name, Instant deadline) override;
+  Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override;
+  Result<bool> resume(const LockName& lock, Instant deadline) override {
+    return clear_marker(lock, k_pause_key, deadline);
+  }
 
  private:
   Io<std::vector<LockName>> known_locks(Client& client, Instant deadline, Interrupt interrupt);
@@ -162,10 +179,51 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
   return parse_marker(key, stored->text, left->integer);
 }
 
+Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {
+  const std::string once = LockKeys(claim.lock.key, prefix_).once_key(claim.once->key);
+  const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
+  Client client(topology_, once, {}, RoleCheck{});
+  auto answer = client.command({"SET", once, marker_json(claim.who), "PX", keep, "NX"}, deadline, interrupt);
+  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
+  return {};
+}
+
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, RoleCheck{});
   auto answer = client.command({"DEL", once}, deadline, Interrupt{});
+  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
+  return answer->integer == 1;
+}
+
+Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) {
+  const std::string key = LockKeys(lock.key, prefix_).pause;
+  const std::int64_t ms = std::chrono::ceil<Milliseconds>(time).count();
+  auto answer =
+      Client(topology_, key, {}, RoleCheck{})
+          .command({"SET", key, marker_json(who, wall_ms() + ms), "PX", std::to_string(ms)}, deadline, {});
+  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
+  return {};
+}
+
+Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline) {
+  Client client = common_client();
+  auto jobs = JobRecords{client, jobs_key(prefix_), deadline}.read(name.empty() ? JobRecords::k_all : name);
+  if (!jobs) return Unexpected(plain_error(std::move(jobs).error()));
+  return *std::move(jobs);
+}
+
+Status Store::append_to_job(const std::string& name, const std::string& lines, Instant deadline) {
+  Client client = common_client();
+  const std::string key = jobs_key(prefix_);
+  const JobRecords records{client, key, deadline};
+  if (auto done = records.append(name, lines); !done) return Unexpected(plain_error(std::move(done).error()));
+  records.tidy(JobRecords::k_all);
+  return {};
+}
+
+Result<bool> Store::forget_job(const std::string& name, Instant deadline) {
+  auto answer = common_client().command({"HDEL", jobs_key(prefix_), name}, deadline, {});
   if (!answer) return Unexpected(plain_error(std::move(answer).error()));
   return answer->integer == 1;
 }
@@ -214,6 +272,8 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
                    {event.id, std::string(event_name(event.kind)), mode_text(event.mode, event.slots),
                     details_json(event.lock, event.who), reason}},
                   deadline, interrupt);
+  if (!logged && logged.error().error.kind == ErrorKind::refused && !is_counted(event.kind))
+    TransactionLog(topology_, keys, client, deadline - BootClock::now()).write(event, interrupt);
   if (!logged) return Unexpected(plain_error(std::move(logged).error()));
   return {};
 }

@@ -49,6 +49,12 @@ Election elect(const Answers<Attempt>& votes) {
       election.cooldown = busy->cooldown;
     }
   });
+  const Ballot paused = count(votes, [&](const Attempt& vote, std::size_t) {
+    const auto* busy = std::get_if<Busy>(&vote);
+    if (busy != nullptr && busy->pause) election.pause = busy->pause;
+    return busy != nullptr && busy->pause;
+  });
+  if (paused.no + paused.open() >= quorum_of(votes.size())) election.pause.reset();
   if (election.joined.is_carried()) {
     election.fence = joined_fence;
     election.joined_until = quorum_value(std::move(joined_until), votes.size(), Instant{});

@@ -68,9 +68,14 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
   merged.servers = answers.size();
   std::map<std::string, KeySnapshot> snapshots;  // by the holder's fingerprint
   std::size_t taken = 0;
+  std::size_t unpaused = 0;
   for (const auto& answer : answers) {
     if (!answer) continue;
     ++merged.answered;
+    if (answer->pause)
+      merged.pause = answer->pause;
+    else
+      ++unpaused;
     if (merged.lock.name.empty()) merged.lock.name = answer->lock.name;
     if (!answer->holders.empty()) ++taken;
     for (const Holder& holder : answer->holders) {
@@ -81,6 +86,7 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
     if (answer->waiters.size() > merged.waiters.size()) merged.waiters = answer->waiters;
   }
   const std::size_t quorum = quorum_of(merged.servers);
+  if (unpaused >= quorum) merged.pause.reset();
   const std::size_t silent = merged.servers - merged.answered;
   const auto may_hold = [&](const KeySnapshot& snapshot) { return snapshot.seen.size() + silent >= quorum; };
   const bool is_held =

@@ -141,6 +141,11 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
       none.error.kind = ErrorKind::not_ready;
     return none;
   }
+  if (election.pause) {
+    log_event(EventKind::timed_out, k_paused_reason, deadline);
+    waiting_since_.reset();
+    return Attempt(Busy{.pause = election.pause});
+  }
   holder_ = election.is_split() ? std::nullopt : election.holder;
   cooldown_ = election.cooldown;
   return std::nullopt;

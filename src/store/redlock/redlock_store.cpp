@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/redlock_store.hpp"
 
+#include "lease/jobs/job_record.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/redis_store.hpp"
+#include "store/redis/session/access_check.hpp"
 #include "store/redis/wire/connection.hpp"
 #include "store/redlock/decisions.hpp"
 #include "store/redlock/doctor.hpp"
@@ -23,14 +25,15 @@ constexpr Duration k_query_grace = Milliseconds(200);  // extra time once a majo
 
 constexpr Capabilities k_capabilities{
     .name = "a Redlock",
-    .forgets_groups = true,
+    .may_hide_locks = true,
+    .group_life = k_least_group_life,
     .no_shared = "each server would admit readers and writers in a different order",
     .no_slots = "independent servers cannot count slots together",
     .no_queue = "there is no queue that could be counted",
     .no_markers = "a mark must survive server restarts, which a Redlock does not guarantee",
     .no_replicas = "it does not go with a Redlock, whose servers are not replicas"};
 
-class Store final : public LockStore, History, Diagnostics {
+class Store final : public LockStore, History, Diagnostics, JobStore {
  public:
   Store(const RedlockUrl& url, const std::string& prefix)
       : LockStore(k_capabilities), url_(url), prefix_(prefix) {
@@ -49,14 +52,37 @@ class Store final : public LockStore, History, Diagnostics {
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {nullptr, this, this}; }
+  Facets facets() override { return {.history = this, .diagnostics = this, .jobs = this}; }
 
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
+  Status check_access(const Claim& claim, Instant deadline) override;
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override;
+  Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override {
+    KLOCK_CHECK(change_jobs(
+        [=](JobStore& jobs, Instant until) { return answer_of(jobs.append_to_job(name, lines, until)); },
+        deadline));
+    return {};
+  }
+  Result<bool> forget_job(const std::string& name, Instant deadline) override {
+    return change_jobs([=](JobStore& jobs, Instant until) { return jobs.forget_job(name, until); }, deadline);
+  }
+  Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override {
+    KLOCK_CHECK(change_jobs(
+        [=](JobStore& jobs, Instant until) { return answer_of(jobs.pause(lock, who, time, until)); },
+        deadline));
+    return {};
+  }
+  Result<bool> resume(const LockName& lock, Instant deadline) override {
+    return change_jobs([=](JobStore& jobs, Instant until) { return jobs.resume(lock, until); }, deadline);
+  }
 
  private:
+  // Needs a majority, and returns whether any server has answered with true.
+  Result<bool> change_jobs(const std::function<Result<bool>(JobStore&, Instant)>& change,
+                           Instant deadline) const;
   std::unique_ptr<RedlockSession> session_for(Claim claim) const {
     return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
   }
@@ -174,6 +200,15 @@ std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
   });
 }
 
+Status Store::check_access(const Claim& claim, Instant deadline) {
+  const auto check = [claim, url = url_, prefix = prefix_](LockStore&, std::size_t i, Instant until,
+                                                           Interrupt over) {
+    return answer_of(
+        redis::check_access(url.servers[i], prefix, claim, redis::Scripting::required, until, over));
+  };
+  return status_of(ask<bool>(check, deadline, {}));
+}
+
 Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) {
   const auto answers =
       ask<bool>([event](LockStore& store, std::size_t, Instant until,
@@ -211,6 +246,31 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
                          },
                          deadline, interrupt));
   return merge_statistics(values_of(std::move(answers)));
+}
+
+Result<bool> Store::change_jobs(const std::function<Result<bool>(JobStore&, Instant)>& change,
+                                Instant deadline) const {
+  const auto call = [change](LockStore& store, std::size_t, Instant until, Interrupt) {
+    return change(*store.facets().jobs, until);
+  };
+  KLOCK_TRY(answers, ask<bool>(call, deadline, {}, k_server_time, k_server_time));
+  return count(answers, [](bool answer, std::size_t) { return answer; }).yes > 0;
+}
+
+Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline) {
+  const auto read = [name](LockStore& store, std::size_t, Instant until, Interrupt) {
+    return store.facets().jobs->read_jobs(name, until);
+  };
+  KLOCK_TRY(answers, ask<StoredJobs>(read, deadline, {}));
+  StoredJobs merged;
+  std::map<std::string, std::vector<std::string>> copies;
+  for (auto& jobs : values_of(std::move(answers))) {
+    if (!jobs) continue;
+    merged.now_ms = jobs->now_ms;
+    for (auto& [job, text] : jobs->records) copies[job].push_back(std::move(text));
+  }
+  for (const auto& [job, texts] : copies) merged.records[job] = merge_job_copies(texts);
+  return merged;
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {

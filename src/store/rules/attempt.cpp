@@ -56,8 +56,13 @@ class AttemptRule {
       return Completed{*std::move(marker)};
     }
     if (const Entry* hold = ancestors_hold()) return join(*hold);
+    if (auto pause = pause_of(record_)) {
+      give_up(EventKind::timed_out, k_paused_reason);
+      return Busy{.pause = std::move(pause)};
+    }
     if (claim_.passes_queue && !draft_.holds().empty() && Admission(draft_).admits(waiter_)) return take();
-    if (const std::size_t theirs = Admission(draft_).other_slots(waiter_)) return wrong_slots(theirs);
+    if (const std::size_t theirs = Admission(draft_).other_slots(waiter_))
+      return other_slots(theirs, claim_.slots);
     const Turn turn = turn_of(draft_, waiter_);
     if (!leaves_time_to_reclaim() && turn.is_ours) {
       for (const Entry* silent : turn.silent) draft_.edit(*silent).passed = true;
@@ -124,8 +129,10 @@ class AttemptRule {
 
   Milliseconds waited() const { return in_ms(draft_.now() - waiter_.since); }
 
-  void give_up(EventKind kind) {
-    draft_.log(kind, waiter_).waited = waited();
+  void give_up(EventKind kind, const char* reason = "") {
+    Event& event = draft_.log(kind, waiter_);
+    event.waited = waited();
+    event.reason = reason;
     if (queued_ == nullptr) return;
     draft_.erase(*queued_);
     draft_.note_vacancy();
@@ -178,7 +185,7 @@ class AttemptRule {
       // A reader gets a hold of its own. It passes the queue, whose waiters may be waiting for our ancestor.
       if (claim_.mode == Mode::shared) return take();
       if (claim_.mode != hold.mode) return asks_for_more(hold.mode, claim_.mode);
-      if (claim_.slots != hold.slots) return wrong_slots(hold.slots);
+      if (claim_.slots != hold.slots) return other_slots(hold.slots, claim_.slots);
     }
     Entry& joined = draft_.put(entry_for(caller_, State::joined, draft_.now()));
     joined.parent = hold.id;
@@ -186,17 +193,14 @@ class AttemptRule {
     return lease_of(joined);
   }
 
-  Unexpected<Error> wrong_slots(std::size_t theirs) const {
-    return failure(
-        ErrorKind::config,
-        "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(claim_.slots),
-        "every user of a lock must give the same --slots");
-  }
-
   // A late look costs only time, but a late renewal stops a job. So where holders have to log in too, a
   // waiter that finds the server slow sleeps longer.
   Time sleep_time(Time::rep ahead) const {
-    const Time usual = std::min(ahead * k_sleep_step, k_longest_sleep);
+    const Time longest = std::min(ahead * k_sleep_step, k_longest_sleep);
+    // The queues of a pool all advance whenever one of its items changes hands. A long wait shows that they
+    // are slow.
+    const Time usual = std::clamp((draft_.now() - waiter_.since) / 2,
+                                  longest / static_cast<Time::rep>(claim_.queues), longest);
     const bool is_slow = record_.received - record_.sent > k_slow_look;
     return is_slow && draft_.holds().size() > caller_.kept_connections ? k_slow_sleep_factor * usual : usual;
   }

@@ -196,15 +196,18 @@ void Draft::sweep() {
     if (hold->state != State::cooldown) log_end(EventKind::expired, *hold, result_without_holder(*hold));
     remove_hold(*hold, end);
   }
+  // No waiter could show a sign of life while the store was down.
+  const Time up_since = record_.up_since <= now() ? record_.up_since : Time();
   for (const Entry* entry : select([](const Entry& any) { return !any.occupies(); })) {
     const bool waits = entry->state == State::waiting;
     const Entry* const parent = find(entry->parent);
     const bool is_orphan = entry->state == State::joined && (parent == nullptr || !parent->occupies());
-    if (!is_orphan && entry->expires + (waits ? k_silent_waiter_life : Time()) > now()) continue;
+    const Time end = waits ? std::max(entry->expires, up_since) + k_silent_waiter_life : entry->expires;
+    if (!is_orphan && end > now()) continue;
     if (waits) {
       Event& event = log(EventKind::gave_up, *entry);
       event.waited = in_ms(entry->expires - entry->since);
-      event.reason = "its process is gone";
+      event.reason = "the store has not heard from it in time";
     } else if (entry->state == State::joined && !is_orphan && parent->stop && !parent->stop->released) {
       Event& event = log(EventKind::stop_requested, *entry);
       event.id = parent->public_id;

@@ -80,6 +80,7 @@ struct Record {
   Header header;
   std::vector<Entry> entries;          // in any order; also those that have expired
   std::optional<StoredMarker> marker;  // only the marker that the reader has asked for
+  std::optional<StoredMarker> pause;
 
   Time priority_until{};  // until then other clients leave the next change to one; see
                           // Backend::claim_priority()
@@ -87,6 +88,7 @@ struct Record {
   Time now{};  // the store's clock at some moment between `sent` and `received`
   Instant sent{};
   Instant received{};
+  Time up_since{};  // when the store was started, if that is known
 };
 
 // To be written as a whole or not at all.

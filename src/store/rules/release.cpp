@@ -30,6 +30,10 @@ void leave_to_joined(Draft& draft, const Entry& hold) {
   left.expires = draft.now();
 }
 
+StoredMarker marker_for(const Claim& claim, Time now) {
+  return {claim.once->key, claim.who, now, now + as_time(claim.once->keep)};
+}
+
 class ReleaseRule {
  public:
   ReleaseRule(const Record& record, const Caller& caller, const HoldEnd& end)
@@ -64,8 +68,7 @@ class ReleaseRule {
  private:
   void mark() {
     if (!end_.write_marker || !claim_.once) return;
-    draft_.set_marker(
-        {claim_.once->key, claim_.who, draft_.now(), draft_.now() + as_time(claim_.once->keep)});
+    draft_.set_marker(marker_for(claim_, draft_.now()));
   }
 
   EventKind kind_of_end(const Entry& hold) const {
@@ -164,6 +167,14 @@ Eviction evict_hold(Draft& draft, const EvictionRequest& request, const Holder& 
 
 Decision<Release> release(const Record& record, const Caller& caller, const HoldEnd& end, bool in_doubt) {
   return ReleaseRule(record, caller, end).decide(in_doubt);
+}
+
+// A marker that exists is written again, because only a write proves that it survives a failover.
+Change add_marker(const Record& record, const Claim& claim) {
+  Draft draft(record);
+  draft.sweep();
+  draft.set_marker(marker_of(record) ? *record.marker : marker_for(claim, record.now));
+  return draft.finish(true);
 }
 
 Decision<std::vector<Eviction>> evict(const Record& record, const EvictionRequest& request,

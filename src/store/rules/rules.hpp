@@ -66,10 +66,14 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
 Decision<std::vector<Eviction>> evict(const Record& record, const EvictionRequest& request,
                                       std::span<const Holder> holders);
 
+// See MarkerStore::add_marker(). The record must have that marker, if it is stored.
+Change add_marker(const Record& record, const Claim& claim);
+
 // Only removes what has expired, and logs it, as each of the functions above does first.
 Change sweep(const Record& record);
 
 LockState state_of(const Record& record, const LockName& lock);
 std::optional<Marker> marker_of(const Record& record);
+std::optional<Pause> pause_of(const Record& record);
 
 }  // namespace klock::rules

@@ -134,7 +134,7 @@ std::string Summary::text() const {
 }
 
 void Summary::add(const Event& event) {
-  if (event.kind == EventKind::stop_requested) return;
+  if (!is_counted(event.kind)) return;
   Group& group = group_for(event);
   group.figures.add(event);
   group.used_wall_ms = std::max(group.used_wall_ms, event.wall_ms());

@@ -5,6 +5,15 @@
 #include <set>
 
 namespace klock::rules {
+namespace {
+
+std::optional<Marker> unless_expired(const std::optional<StoredMarker>& stored, Time now) {
+  if (!stored || stored->expires <= now) return std::nullopt;
+  return Marker{stored->key, stored->who, in_ms(stored->since).count(), in_ms(stored->expires - now),
+                in_ms(stored->expires).count()};
+}
+
+}  // namespace
 
 LockState state_of(const Record& record, const LockName& lock) {
   Draft draft(record);
@@ -16,6 +25,7 @@ LockState state_of(const Record& record, const LockName& lock) {
       joined_elsewhere.insert(hold->id);
   LockState state;
   state.lock = lock;
+  state.pause = pause_of(record);
   for (const Entry* hold : draft.holds()) {
     Holder& holder = state.holders.emplace_back(draft.holder_of(*hold));
     holder.stop = hold->stop;
@@ -34,9 +44,11 @@ LockState state_of(const Record& record, const LockName& lock) {
 }
 
 std::optional<Marker> marker_of(const Record& record) {
-  const std::optional<StoredMarker>& stored = record.marker;
-  if (!stored || stored->expires <= record.now) return std::nullopt;
-  return Marker{stored->key, stored->who, in_ms(stored->since).count(), in_ms(stored->expires - record.now)};
+  return unless_expired(record.marker, record.now);
+}
+
+std::optional<Pause> pause_of(const Record& record) {
+  return unless_expired(record.pause, record.now);
 }
 
 }  // namespace klock::rules

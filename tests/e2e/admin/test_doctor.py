@@ -9,32 +9,13 @@ import subprocess
 import time
 
 import pytest
+from support.doctor import examine, severities
 from support.ports import free_port
 from support.proc import wait_until
 from support.servers import FalseServer, answering, commands
 
 EVIL = "\x1b]0;owned\x07\r\x9b31m‮end"
 SAFE = ("--appendonly", "yes", "--appendfsync", "always")
-STATUS = {"ok": 0, "unknown": 0, "warning": 1, "danger": 2}
-
-
-def examine(klock, *words, start=None):
-    """{subject: finding} of `klock doctor --json`; its status fits them, and the text says the same."""
-    done = (start or klock.start)("doctor", "--json", *words)
-    done.wait()
-    assert done.err == "", done.err
-    found = json.loads(done.out)
-    assert all(list(finding) == ["severity", "subject", "what", "remedy"] for finding in found)
-    assert done.status == max(STATUS[finding["severity"]] for finding in found), (done.status, found)
-    by_subject = {finding["subject"]: finding for finding in found}
-    assert len(by_subject) == len(found), found
-    for finding in found:
-        assert finding["remedy"] or finding["severity"] in ("ok", "unknown"), finding
-    return by_subject
-
-
-def severities(found, *expected):
-    return {subject: finding["severity"] for subject, finding in found.items() if finding["severity"] in expected}
 
 
 @pytest.fixture
@@ -133,6 +114,7 @@ def test_replica_of_a_dead_master(make_klock, make_redis):
     assert f"127.0.0.1 port {dead}" in found["role"]["what"] and "link" in found["role"]["what"]
 
 
+@pytest.mark.deep
 def test_replicas_and_min_replicas(make_klock, make_redis):
     master = make_redis(*SAFE, "--repl-diskless-sync-delay", "0")
     client, klock = master.client(), make_klock(master.url)
@@ -288,6 +270,7 @@ def false_info(info, reply=b"-ERR unknown command\r\n", pause=0):
     return serve
 
 
+@pytest.mark.deep
 def test_hostile_answers(make_klock):
     long = "x" * 100_000
     texts = [f"redis_version:{EVIL}\nrole:{EVIL}\nmaxmemory_policy:{EVIL}\nmaxmemory:{long}\nused_memory:-1\n",
@@ -306,6 +289,7 @@ def test_hostile_answers(make_klock):
                 assert json.loads(klock.run("doctor", "--json").out)
 
 
+@pytest.mark.deep
 def test_a_slow_server_is_a_danger_to_short_leases(make_klock):
     with FalseServer(false_info(b"role:master\r\n", b"+OK\r\n", pause=0.08)) as server:
         found = examine(make_klock(server.url), "--ttl", "200ms", "--store-timeout", "1m")
@@ -328,7 +312,7 @@ def test_good_directory(on_local, local_directory):
     before = os.listdir(local_directory)
     found = examine(on_local)
     assert severities(found, "warning", "danger") == {}
-    assert found.keys() == {"directory", "rights", "file system", "space"}
+    assert found.keys() == {"store", "directory", "rights", "file system", "space"}
     assert found["directory"]["what"] == str(local_directory) and os.listdir(local_directory) == before
 
 
@@ -353,7 +337,7 @@ def test_a_file_is_no_directory(make_klock, tmp_path):
 
 
 def test_a_directory_of_others(make_klock, tmp_path, as_nobody):
-    (tmp_path / "theirs").mkdir(mode=0o755)
+    (tmp_path / "theirs").mkdir(mode=0o555)
     for path in ("theirs", "theirs/new"):
         klock = make_klock(f"local:{tmp_path}/{path}")
         finding = examine(klock, start=lambda *words, klock=klock: as_nobody(klock, *words))["directory"]

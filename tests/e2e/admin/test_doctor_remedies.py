@@ -11,12 +11,14 @@ import pytest
 import redis as redis_py
 from support import shells
 from support.clusters import SLOTS, Cluster
+from support.doctor import examine, severities
 from support.ports import free_port
 from support.proc import SLOW, wait_until
 from support.runner import NOBODY
 from support.sentinels import Sentinels
 from support.servers import RedisServer
-from test_doctor import examine, severities
+
+pytestmark = pytest.mark.deep
 
 MANUALS = pathlib.Path(__file__).parents[3] / "man"
 APPLICATION = "user app on >app ~app:* &app:* +@read +@write +@pubsub"

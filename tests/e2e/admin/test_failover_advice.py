@@ -6,9 +6,11 @@ import re
 
 import pytest
 from support.clusters import Cluster
+from support.doctor import examine
 from support.proc import wait_until
 from support.sentinels import NAME, Sentinels
-from test_doctor import examine
+
+pytestmark = pytest.mark.deep
 
 LONG_LEASE = 'ttl = "2m"\non-gone = "reclaim"\n'
 UNTIL_GO = "until [ -e go ]; do sleep 0.1; done"
@@ -149,7 +151,6 @@ def set_up(klock, lease):
 FAILOVERS = [("kill", "advised"), ("freeze", "advised"), ("freeze", "long")]
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how, lease", FAILOVERS)
 def test_jobs_survive_the_default_failover_of_sentinels(sentinels, make_klock, how, lease):
     klock, old = make_klock(sentinels.url), sentinels.servers[0]
@@ -158,7 +159,6 @@ def test_jobs_survive_the_default_failover_of_sentinels(sentinels, make_klock, h
                 lambda: (new := sentinels.named()) is not old and new)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how, lease", FAILOVERS)
 def test_jobs_survive_the_default_failover_of_a_cluster(cluster, make_klock, how, lease):
     klock, old = make_klock(cluster.url), cluster.master_of("{n}")
@@ -166,7 +166,6 @@ def test_jobs_survive_the_default_failover_of_a_cluster(cluster, make_klock, how
     run_through(klock, lambda: cluster.await_replica(old), getattr(old, how), lambda: cluster.find_master_of("{n}", old))
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("kind", ["sentinels", "cluster"])
 def test_jobs_survive_a_restart_of_the_master(kind, request):
     site = request.getfixturevalue(kind)
@@ -182,7 +181,6 @@ def test_jobs_survive_a_restart_of_the_master(kind, request):
     run_through(klock, master.client().save, restart, lambda: master)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("kind", [Sentinels, Cluster])
 def test_a_very_long_lease_does_not_tie_a_release_or_a_waiter_to_a_frozen_master(kind, tmp_path, make_klock):
     site = kind(tmp_path)

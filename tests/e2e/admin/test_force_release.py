@@ -9,6 +9,7 @@ import time
 import pexpect
 import pytest
 from support.proc import SLOW, alive, group, holds_for, wait_until, wipe_out
+from support.users import needs_root
 
 FAMILY = "trap 'sleep 0.3; exit 0' TERM; sleep 1000 & wait"
 
@@ -86,6 +87,7 @@ def test_stale_refuses_the_living(store):
     assert done.status == 1 and holds_for(lambda: holder.status is None, 0.2)
 
 
+@needs_root  # --stale has to read the environment of every process.
 def test_stale_removes_the_dead(on_redis, client):
     holder = on_redis.hold(on_redis.mark, "--ttl", "60s")
     wipe_out(holder)
@@ -145,6 +147,7 @@ def test_a_stop_request_stays_until_a_frozen_holder_reads_it(on_redis, client):
     assert holder.wait() == 79
 
 
+@pytest.mark.deep
 def test_a_failed_query_does_not_end_the_wait_for_the_holder(on_redis, redis):
     holder = on_redis.hold("n", "--ttl", "90s", "-k", "30s", command="trap '' TERM; until [ -e go ]; do sleep 0.05; done")
     release = on_redis.start("force-release", "--yes", "--store-timeout", "1s", "n")

@@ -11,6 +11,7 @@ import pytest
 from support import shells
 from support.mounts import need_mount_namespace
 from support.proc import SLOW, wait_until, wipe_out
+from support.users import needs_root
 
 SEVERAL = pytest.mark.parametrize("mode", [("-s",), ("--slots", "3")])
 EACH_WAY = pytest.mark.parametrize("how", [(), ("--now",)])
@@ -153,6 +154,7 @@ def test_hold_without_a_process_is_released_at_once(store, words, how):
     assert waiter.wait(3) == 0 and waiter.out == "mine\n"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("mode", [[], ["-s"]])
 def test_run_that_has_joined_a_hold_without_a_process_is_dead_before_the_next_one(on_redis, mode, tmp_path):
     token = re.search("[0-9a-f]{32}", on_redis.run("acquire", *mode, "--for", "1h", "n").out)[0]
@@ -242,6 +244,7 @@ def test_shell_whose_messages_nobody_reads_is_stopped_all_the_same(store):
     os.close(reading)
 
 
+@needs_root  # --stale has to read the environment of every process.
 def test_stale_removes_the_dead_of_several(on_redis):
     name = on_redis.mark
     dead, alive = (on_redis.hold(name, "-s", "--ttl", "60s") for _ in range(2))
@@ -254,6 +257,7 @@ def test_stale_removes_the_dead_of_several(on_redis):
     assert force(on_redis, "--stale", "--id", shown[dead.pid], name=name).status == 1
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("where", ["redis", "postgres"])
 def test_a_hold_that_a_run_on_another_host_keeps_is_not_stale(request, where):
     need_mount_namespace()

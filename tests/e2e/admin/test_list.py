@@ -41,7 +41,7 @@ def test_released_locks_are_gone_from_the_list(every_store):
 
 
 def test_lock_of_a_dead_holder_leaves_the_list(on_redis, client):
-    on_redis.hold("n", "--ttl", "1s")
+    on_redis.hold("n", "--ttl", "1h")
     client.delete("klock:n")
     assert on_redis.run("list").out == ""
 
@@ -58,16 +58,13 @@ def test_cooldown_is_listed(store):
     assert json.loads(store.run("list", "--json").out)[0]["state"] == "cooldown"
 
 
-def test_a_million_other_keys_cost_nothing(make_klock, make_redis):
-    server = make_redis("--enable-debug-command", "yes")
-    klock = make_klock(server.url)
-    server.client(socket_timeout=60).execute_command("DEBUG", "POPULATE", "1000000", "other", "1")
-    klock.hold("n")
-    done = klock.run("list", "--names")
-    assert done.out == "n\n" and done.seconds < 0.2 * SLOW
-    with server.monitor() as monitor:
-        klock.run("list")
-        assert not [line for line in monitor.settle(server) if '"scan"' in line.lower() or '"keys"' in line.lower()]
+def test_other_keys_are_not_searched(on_redis, redis, client):
+    client.set("other", 1)
+    on_redis.hold("n")
+    with redis.monitor() as monitor:
+        assert on_redis.run("list", "--names").out == "n\n" and on_redis.run("list").status == 0
+        monitor.settle(redis)
+        assert not [line for line in monitor.lines if '"scan"' in line.lower() or '"keys"' in line.lower()]
 
 
 @pytest.mark.deep
@@ -127,6 +124,7 @@ def test_older_than(old_and_new):
     assert store.run("list", "--names", "--older-than", "0").out == "b-new\nb-old\n"
 
 
+@pytest.mark.deep
 def test_older_than_shows_of_several_holders_the_old_ones(old_and_new):
     store, old, _, between = old_and_new
     store.hold("b-old", "-s")

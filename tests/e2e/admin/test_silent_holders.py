@@ -8,6 +8,8 @@ import time
 import pytest
 from support.proc import SLOW, wait_until
 
+pytestmark = pytest.mark.deep
+
 
 def requests(klock):
     events = [json.loads(line) for line in klock.run("log", "--json").out.splitlines()]

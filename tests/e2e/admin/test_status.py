@@ -116,6 +116,7 @@ def test_messages_with_control_characters_are_escaped(store):
     assert store.state("n")["holders"][0]["message"] == EVIL
 
 
+@pytest.mark.deep
 def test_forged_records_break_nothing(on_redis, redis, client):
     """Another host may have written anything into what lies beside the lock."""
     on_redis.hold("n", "--ttl", "60s")

@@ -6,6 +6,7 @@ import signal
 
 import pytest
 from support.proc import guard_of, process, wait_until, wipe_out
+from support.users import needs_root
 
 NAME = "import"
 
@@ -50,6 +51,7 @@ def test_a_klock_that_is_frozen(store):
     assert holder.wait() == 79
 
 
+@needs_root  # --stale has to read the environment of every process.
 def test_a_host_that_is_gone(on_redis):
     holder = on_redis.hold(NAME, "--ttl", "1h")
     wipe_out(holder)

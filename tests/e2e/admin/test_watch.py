@@ -220,6 +220,7 @@ def test_store_that_goes_and_comes_back(on_redis, redis, scripted_watch):
     ended_with(terminal, 0)
 
 
+@pytest.mark.deep
 def test_a_frozen_store_does_not_block_the_keyboard(on_redis, redis, scripted_watch):
     on_redis.start("acquire", "--for", "1h", "n").wait()
     terminal = scripted_watch(on_redis, "--store-timeout", "2s")
@@ -359,6 +360,7 @@ def test_terminal_that_goes_away_ends_it_without_a_signal_too(store, screen):
     wait_until(lambda: process(terminal.pid) is None or process(terminal.pid).state == "Z", what="klock has ended")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("end, status", [(signal.SIGTERM, 143), (None, 0)], ids=["TERM", "q"])
 def test_a_full_terminal_does_not_block_klock(store, scripted_watch, end, status):
     terminal = scripted_watch(store)

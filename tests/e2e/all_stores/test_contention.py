@@ -5,9 +5,12 @@ import signal
 import threading
 import time
 
+import pytest
 from support.loops import Loops, send
 from support.proc import SLOW, wait_until
 from support.sizes import sizes
+
+pytestmark = pytest.mark.deep
 
 LIMIT = 180  # seconds; an idle machine needs a tenth
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Every feature once on every store. The other files go into the details, mostly on this host and on one Redis."""
 import contextlib
+import functools
 import json
 import signal
 import uuid
@@ -9,18 +10,18 @@ import pytest
 from postgres import PgBouncer, Postgres
 from support import flock, shells
 from support.certificates import Authority
-from support.clusters import Cluster
-from support.independent import Independent
+from support.every_kind import MAKERS
 from support.ports import free_port
 from support.proc import SLOW, alive, wait_until
-from support.sentinels import NAME, Sentinels
+from support.runner import let_go
+from support.sentinels import NAME
 from support.servers import RedisServer
 
-SITES = {"sentinel": Sentinels, "cluster": Cluster, "redlock": lambda directory: Independent(directory, 3)}
 SCHEMES = {"local": "local:", "redis": "redis://127.0.0.1:", "unix": "unix://", "tls": "rediss://127.0.0.1:",
            "sentinel": "redis-sentinel://127.0.0.1:", "cluster": "redis-cluster://127.0.0.1:",
            "redlock": "redlock://127.0.0.1:", "postgres": "postgres://app@127.0.0.1:", "pgbouncer": "postgres://app@127.0.0.1:"}
 
+pytestmark = pytest.mark.every_case
 everywhere = pytest.mark.parametrize("kind", SCHEMES)
 # That a Redlock refuses these is shown in redis_setups/test_redlock.py.
 but_on_redlock = pytest.mark.parametrize("kind", [kind for kind in SCHEMES if kind != "redlock"])
@@ -28,36 +29,36 @@ but_on_redlock = pytest.mark.parametrize("kind", [kind for kind in SCHEMES if ki
 
 @pytest.fixture(scope="module")
 def environments(tmp_path_factory):
-    """For each kind with servers, how klock gets to them."""
-    authority = Authority(tmp_path_factory.mktemp("tls") / "authority")
-    authority.sign("server")
+    """environments(kind) -> how klock gets to the servers of that kind, which are started at the first use."""
     with contextlib.ExitStack() as ends:
-        server = RedisServer(tmp_path_factory.mktemp("redis"), tls=authority.options())
-        ends.callback(server.kill)
-        found = {"redis": {"KLOCK_URL": server.url}, "unix": {"KLOCK_URL": server.unix_url},
-                 "tls": {"KLOCK_URL": server.tls_url, "KLOCK_TLS_CA": str(authority.ca)}}
-        for kind, make in SITES.items():
-            site = make(tmp_path_factory.mktemp(kind))
+
+        def redis_server(**options):
+            server = RedisServer(tmp_path_factory.mktemp("redis"), **options)
+            ends.callback(server.kill)
+            return server
+
+        @functools.cache
+        def environment(kind):
+            if kind in ("redis", "unix"):
+                return {"KLOCK_URL": redis_server().url if kind == "redis" else redis_server().unix_url}
+            if kind == "tls":
+                authority = Authority(tmp_path_factory.mktemp("tls") / "authority")
+                authority.sign("server")
+                return {"KLOCK_URL": redis_server(tls=authority.options()).tls_url, "KLOCK_TLS_CA": str(authority.ca)}
+            site = PgBouncer(ends.enter_context(Postgres())) if kind == "pgbouncer" else MAKERS[kind](tmp_path_factory.mktemp(kind))
             ends.callback(site.end)
-            found[kind] = {"KLOCK_URL": site.url}
-        database = ends.enter_context(Postgres())
-        found["postgres"] = {"KLOCK_URL": database.url}
-        found["pgbouncer"] = {"KLOCK_URL": ends.enter_context(PgBouncer(database)).url}
-        yield found
+            return {"KLOCK_URL": site.url}
+
+        yield environment
 
 
 @pytest.fixture
 def store(kind, environments, on_local):
     """The tests share the servers; each has a prefix of its own."""
     if kind != "local":
-        on_local.env.update(environments[kind], KLOCK_PREFIX=f"{uuid.uuid4().hex}:")
+        on_local.env.update(environments(kind), KLOCK_PREFIX=f"{uuid.uuid4().hex}:")
     on_local.patience = 40  # see redis_setups/test_redlock.py
     return on_local
-
-
-def let_go(holder):
-    holder.send(signal.SIGTERM)
-    assert holder.wait() == 143
 
 
 @everywhere
@@ -151,7 +152,7 @@ def test_a_key_of_ones_own(store):
 
 @everywhere
 def test_the_lease_is_renewed_until_the_longest_hold(store):
-    done = store.run("run", "--ttl", f"{SLOW}s", "--max-hold", f"{1.2 * SLOW}s", "--tree", "n", "--", "sleep", "1000")
+    done = store.run("run", "--ttl", f"{1.5 * SLOW}s", "--max-hold", f"{1.7 * SLOW}s", "--tree", "n", "--", "sleep", "1000")
     assert done.status == 124, done.err
 
 

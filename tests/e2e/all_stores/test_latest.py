@@ -73,6 +73,7 @@ def test_only_the_newest_waiter_stays_and_the_others_keep_their_places(anywhere)
     assert results(anywhere.admin) == {"n": (3, 0)}
 
 
+@pytest.mark.deep
 @with_a_queue
 @pytest.mark.parametrize("option", ["--latest", "--replace"])
 def test_exactly_one_remains_however_many_race(anywhere, option):
@@ -84,6 +85,7 @@ def test_exactly_one_remains_however_many_race(anywhere, option):
     assert all(events(anywhere, racer)[-1][1].startswith("superseded by ") for racer in racers if not racer.out)
 
 
+@pytest.mark.deep
 @also_by_default
 def test_a_frozen_waiter_does_not_run_after_a_newer_one_has_passed_it(anywhere):
     holder = anywhere.hold("n", command=UNTIL_GO)
@@ -97,6 +99,7 @@ def test_a_frozen_waiter_does_not_run_after_a_newer_one_has_passed_it(anywhere):
     assert f"pid {newer.pid} " in events(anywhere, older)[-1][1] and anywhere.is_free("n")
 
 
+@pytest.mark.deep
 @with_a_queue
 def test_the_lock_falls_free_before_the_older_waiter_has_noticed_the_newer(anywhere):
     """The older one gets the lock between two of its polls, or else it has left already."""
@@ -107,6 +110,7 @@ def test_the_lock_falls_free_before_the_older_waiter_has_noticed_the_newer(anywh
         assert (end_of(older), end_of(newer)) == (LEFT, RAN)
 
 
+@pytest.mark.deep
 @with_a_queue
 def test_a_frozen_newest_waiter_is_not_dropped(anywhere):
     holder = anywhere.hold("n", command=UNTIL_GO)
@@ -164,6 +168,7 @@ def test_of_racing_replacements_one_runs_to_its_end(anywhere):
     assert results(anywhere.admin) == {"n": (1, 0)}
 
 
+@pytest.mark.deep
 @with_a_queue
 def test_a_frozen_replacement_does_not_stop_a_newer_holder(anywhere):
     holder = anywhere.hold("n")
@@ -276,6 +281,7 @@ def check_that_the_successor_stays(klock, client, holder, frozen):
     finish(klock, newer)
 
 
+@pytest.mark.deep
 def test_a_frozen_waiter_does_not_stop_its_successor_when_the_record_is_lost(on_redis, client):
     holder = on_redis.hold("n")
     older = queued(on_redis, "--replace")
@@ -283,6 +289,7 @@ def test_a_frozen_waiter_does_not_stop_its_successor_when_the_record_is_lost(on_
     check_that_the_successor_stays(on_redis, client, holder, older)
 
 
+@pytest.mark.deep
 def test_a_waiter_that_reads_its_answer_late_does_not_stop_its_successor(on_redis, redis, client):
     holder = on_redis.hold("n")
     with PausingProxy(redis) as proxy:
@@ -294,6 +301,7 @@ def test_a_waiter_that_reads_its_answer_late_does_not_stop_its_successor(on_redi
         check_that_the_successor_stays(on_redis, client, holder, older)
 
 
+@pytest.mark.deep
 def test_a_waiter_whose_look_at_the_holder_is_delayed_does_not_stop_its_successor(on_redis, redis, client):
     holder = on_redis.hold("n")
     with PausingProxy(redis, b"PTTL", passing=1) as proxy:
@@ -386,6 +394,7 @@ def test_runs_that_have_waited_for_the_store_count_from_their_start(on_redis, re
     assert end_of(older)[:2] == (0, "")
 
 
+@pytest.mark.deep
 def test_a_waiter_that_is_cut_off_does_not_go_on_without_the_store(on_redis, redis):
     on_redis.hold("n", "--ttl", "1h")
     waiter = queued(on_redis, "--latest", "--if-unavailable", "run", "-w", f"{2 * SLOW}s")

@@ -3,10 +3,13 @@
 import random
 import time
 
+import pytest
 from support.loops import Loops
 from support.proc import SLOW, wait_until
 from support.sections import Sections
 from support.sizes import sizes
+
+pytestmark = pytest.mark.deep
 
 LIMIT = 240  # seconds; an idle machine needs a fifth
 

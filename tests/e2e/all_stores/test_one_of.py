@@ -10,6 +10,7 @@ from support import every_kind
 from support.counted import results
 from support.every_kind import on
 from support.proc import holds_for, status_field, wait_until
+from support.runner import let_go
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 WITH_A_QUEUE = ("local", "redis", "sentinel", "cluster", "postgres")
@@ -38,11 +39,6 @@ def queued(klock, items, item="0"):
 
 def events(klock, *words):
     return [json.loads(line) for line in klock.admin.run("log", "--json", *words).out.splitlines()]
-
-
-def let_go(holder):
-    holder.send(signal.SIGTERM)
-    assert holder.wait() == 143
 
 
 def reserve(klock, items):
@@ -93,6 +89,7 @@ def test_waiters_for_the_pool_and_for_one_item_are_served_in_order(anywhere):
     assert plain.wait() == 0
 
 
+@pytest.mark.deep
 @with_a_queue
 def test_a_waiter_passes_on_what_it_was_granted_elsewhere(anywhere):
     holders = [anywhere.hold(f"gpu:{item}") for item in range(3)]
@@ -105,6 +102,7 @@ def test_a_waiter_passes_on_what_it_was_granted_elsewhere(anywhere):
     assert sorted(map(item_of, waiters)) == ["0", "1", "2"]
 
 
+@pytest.mark.deep
 @with_a_queue
 @pytest.mark.parametrize("fate", [signal.SIGSTOP, signal.SIGKILL], ids=["frozen", "killed"])
 def test_no_item_stays_idle_behind_a_waiter_that_is_away(anywhere, fate):
@@ -115,6 +113,7 @@ def test_no_item_stays_idle_behind_a_waiter_that_is_away(anywhere, fate):
     assert item_of(behind) == "1"
 
 
+@pytest.mark.deep
 @with_a_queue
 def test_plain_waiters_of_one_item_do_not_starve_a_waiter_for_a_large_pool(anywhere):
     """The item passes from one plain run to the next and is never free. They come after the waiter has chosen its queues."""
@@ -131,6 +130,7 @@ def test_plain_waiters_of_one_item_do_not_starve_a_waiter_for_a_large_pool(anywh
     assert [loop.wait() for loop in loops] == [0] * 3
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("kind, last", [("local", 255), ("redis", 255), ("cluster", 47), ("redlock", 47), ("postgres", 47)])
 def test_a_waiter_for_a_large_pool_has_few_descriptors_and_threads(anywhere, last):
     reserve(anywhere, range(last))
@@ -142,6 +142,7 @@ def test_a_waiter_for_a_large_pool_has_few_descriptors_and_threads(anywhere, las
     assert item_of(waiter) == str(last)
 
 
+@pytest.mark.deep
 @also_in_rare_setups
 def test_a_crowd_never_gets_one_item_twice(anywhere, kind):
     script = 'for i in 1 2 3 4; do "$0" run --one-of 0-4 gpu -c \'mkdir in.$KLOCK_ITEM && sleep 0.03 && rmdir in.$KLOCK_ITEM\'; done'
@@ -294,6 +295,7 @@ def test_an_item_that_the_caller_has_taken_out_of_service_is_not_joined(anywhere
     assert (script.wait(), script.out, script.err) == (0, "1\n", "")
 
 
+@pytest.mark.deep
 @on("local", "redis", "postgres")
 def test_a_frozen_waiter_does_not_keep_an_item_of_a_large_pool_from_its_waiters(anywhere):
     holders = [anywhere.hold(f"gpu:{item}") for item in range(5)]
@@ -305,6 +307,7 @@ def test_a_frozen_waiter_does_not_keep_an_item_of_a_large_pool_from_its_waiters(
     frozen.send(signal.SIGKILL)
 
 
+@pytest.mark.deep
 @on("local", "redis")
 def test_a_crowd_spreads_over_the_queues_of_all_items(anywhere):
     for item in range(8):

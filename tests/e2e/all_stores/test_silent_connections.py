@@ -11,6 +11,8 @@ from support import shells
 from support.proc import wait_until
 from support.servers import FalseServer
 
+pytestmark = pytest.mark.deep
+
 
 class Firewall(FalseServer):
     def __init__(self, port):

@@ -1,52 +1,51 @@
 # SPDX-License-Identifier: MIT
-"""The released klock and this one on one store, as while hosts are upgraded one by one. The released one is built from the
-repository's history, once; so this file is not named test_*, and runs only where it is asked for."""
+"""Each released klock beside this one on one store, as while hosts are upgraded one by one. Building the releases takes
+minutes, so this file is not named test_*, and runs only where it is asked for."""
 import json
-import pathlib
 import random
-import subprocess
+import re
 import time
 
 import pytest
+from support import shells
+from support.flock import await_free, in_store, name_of, script_up
 from support.loops import Loops
-from support.proc import wait_until, wipe_out
+from support.proc import SLOW, alive, wait_until, wipe_out
+from support.records import pause, story
+from support.releases import FIRST_BUILD, V0_1, V0_2, released_klock
 
-RELEASED = "2e3c62f"
-# Compiling the files of a library together takes a quarter of the time. These have private names that clash.
-COMPILED_ALONE = """commands/keeper.cpp commands/locks.cpp commands/run.cpp commands/wait.cpp lease/renewer.cpp
-    lease/stored_json.cpp output/escape.cpp store/local/local_session.cpp store/local/markers.cpp
-    store/local/statistics_file.cpp store/redis/outcome.cpp store/redis/record.cpp store/redis/redis_store.cpp
-    store/redis/server_facts.cpp store/redis/session.cpp store/redis/tls_fault.cpp store/redlock/redlock_store.cpp"""
-TOP = pathlib.Path(__file__).parents[3]
+STORES = {FIRST_BUILD: ["local", "redis"], V0_1: ["local", "redis"], V0_2: ["local", "redis", "postgres"]}
 
 
-@pytest.fixture(scope="session")
-def released_path():
-    """Only this build needs the package libexpected-dev."""
-    tree = TOP / "build/released" / RELEASED
-    program = tree / "build/release/klock"
-    if not program.exists():
-        tree.mkdir(parents=True, exist_ok=True)
-        sources = subprocess.run(["git", "archive", RELEASED], cwd=TOP, check=True, stdout=subprocess.PIPE).stdout
-        subprocess.run(["tar", "-x"], input=sources, cwd=tree, check=True)
-        with open(tree / "src/CMakeLists.txt", "a", encoding="utf8") as rules:
-            rules.write(f"set_source_files_properties({COMPILED_ALONE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)\n")
-        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS_RELEASE=-O0", "-DCMAKE_UNITY_BUILD=ON",
-                        "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0"], cwd=tree, check=True)
-        subprocess.run(["cmake", "--build", "--preset", "release", "--parallel", "2"], cwd=tree, check=True)
-    return str(program)
+def beside(*releases):
+    return pytest.mark.parametrize("release, kind", [(release, kind) for release in releases for kind in STORES[release]])
+
+
+beside_each = beside(*STORES)
+
+
+@pytest.fixture
+def store(request, kind):
+    return request.getfixturevalue(f"on_{kind}")
+
+
+@pytest.fixture
+def old(store, make_klock, release):
+    klock = make_klock(store.url)
+    klock.path = released_klock(release)
+    return klock
 
 
 @pytest.fixture(params=["old first", "new first"])
-def both(request, store, make_klock, released_path):
-    old = make_klock(store.url)
-    old.path = released_path
-    for klock in (old, store):  # so that the log is there, and the short paths are taken
+def both(request, store, old):
+    pair = (old, store) if request.param == "old first" else (store, old)
+    for klock in pair:  # The first makes the log and the schema, and later runs take the short paths.
         assert klock.run("run", "n", "true").status == 0
-    return (old, store) if request.param == "old first" else (store, old)
+    return pair
 
 
 @pytest.mark.parametrize("held, wanted", [([], []), (["-s"], []), ([], ["-s"]), (["--slots", "1"], ["--slots", "1"])])
+@beside_each
 def test_they_exclude_each_other(both, held, wanted):
     one, other = both
     holder = one.hold("n", *held)
@@ -55,6 +54,7 @@ def test_they_exclude_each_other(both, held, wanted):
     assert other.run("run", "-n", *wanted, "n", "true").status == 0
 
 
+@beside_each
 def test_waiters_of_both_versions_are_served_in_order(both, sections):
     holder, waiters = both[0].hold("n"), []
     for number, which in enumerate([1, 0, 0, 1, 1, 0]):
@@ -65,9 +65,8 @@ def test_waiters_of_both_versions_are_served_in_order(both, sections):
     assert [section.id for section in sections.check()] == list("012345")
 
 
-def test_a_waiter_of_the_released_klock_is_waited_behind(store, make_klock, released_path, sections):
-    old = make_klock(store.url)
-    old.path = released_path
+@beside_each
+def test_a_waiter_of_the_released_klock_is_waited_behind(store, old, sections):
     holder, waiters = old.hold("n"), []
     for number, (klock, options) in enumerate([(store, ["--latest"]), (old, []), (store, ["--replace"])]):
         waiters.append(klock.start("run", *options, "n", "--", *sections.command(str(number))))
@@ -81,9 +80,8 @@ def test_a_waiter_of_the_released_klock_is_waited_behind(store, make_klock, rele
     assert old.run("run", "-n", "n", "true").status == 75
 
 
-def test_the_items_of_a_pool_are_locks_of_the_released_klock(store, make_klock, released_path):
-    old = make_klock(store.url)
-    old.path = released_path
+@beside_each
+def test_the_items_of_a_pool_are_locks_of_the_released_klock(store, old):
     holder = old.hold("n:0")
     store.hold("n", "--one-of", "0-1")
     assert old.run("run", "-n", "n:1", "true").status == 75
@@ -93,10 +91,14 @@ def test_the_items_of_a_pool_are_locks_of_the_released_klock(store, make_klock, 
     assert (waiter.wait(), waiter.out) == (0, "0\n")
 
 
+@beside_each
 def test_holds_marks_log_and_statistics_are_kept(both):
     one, other = both
-    assert one.run("acquire", "--for", "1h", "m").status == 0
-    assert other.run("run", "-n", "m", "true").status == 75
+    token = re.search("KLOCK_TOKEN=.?([0-9a-f]{32})", one.run("acquire", "--for", "1h", "-m", "closed", "m").out)[1]
+    busy = other.run("run", "-n", "m", "true")
+    assert busy.status == 75 and "closed" in busy.err
+    assert other.run("release", "--token", token, "m").status == 0 and one.is_free("m")
+    assert one.run("run", "--min-hold", "1h", "m", "true").status == 0 and other.state("m")["state"] == "cooldown"
     assert one.run("run", "--once", "today", "n", "echo", "ran").out == "ran\n"
     assert other.run("run", "--once", "today", "n", "echo", "ran").out == ""
     for klock in both:
@@ -104,11 +106,15 @@ def test_holds_marks_log_and_statistics_are_kept(both):
         assert events == ["acquired", "released"] * 3 + ["skipped"]
         (group,) = json.loads(klock.run("stats", "--json", "n").out)
         assert group["acquired"] == 3
+    assert other.run("once", "clear", "n", "today").status == 0 and one.run("once", "show", "n", "today").status == 1
+    fences = [int(klock.run("run", "n", "printenv", "KLOCK_FENCE").out) for klock in (one, other, one)]
+    assert fences[0] < fences[1] < fences[2]
 
 
-def test_no_overlap_while_both_are_killed(both, sections):
+@beside_each
+def test_no_overlap_while_both_are_killed(store, old, sections):
     chance = random.Random(1)
-    crowds = [Loops(klock, sections) for klock in both]
+    crowds = [Loops(klock, sections) for klock in (old, store)]
     for number in range(8):
         crowds[number % 2].add("n", "--", *sections.command(f"c{number}"))
 
@@ -121,14 +127,13 @@ def test_no_overlap_while_both_are_killed(both, sections):
     assert len({section.id for section in sections.check()}) == 8
 
 
-def test_the_released_klock_keeps_the_results(store, make_klock, released_path):
-    old = make_klock(store.url)
-    old.path = released_path
+@beside(FIRST_BUILD, V0_1)
+def test_a_release_that_counts_no_results_keeps_them(store, old):
     for klock, command in ((old, "true"), (store, "true"), (store, "false"), (old, "true"), (store, "true"), (old, "false")):
         klock.run("run", "n", command)
     (group,) = json.loads(store.run("stats", "--json").out)
     assert (group["acquired"], group["succeeded"], group["failed"]) == (6, 2, 1) and group["last_success"]
-    holder = store.hold("n", "--ttl", "1s")
+    holder = store.hold("n", "--ttl", f"{2 * SLOW}s")
     wait_until(lambda: store.run("log").out.count("acquired") == 7, what="its start is logged")
     wipe_out(holder)
     assert old.run("run", "n", "true").status == 0
@@ -136,3 +141,69 @@ def test_the_released_klock_keeps_the_results(store, make_klock, released_path):
     for klock in (store, old):
         (group,) = json.loads(klock.run("stats", "--json").out)
         assert (group["acquired"], group["expired"]) == (8, 1) and klock.run("log").out.count("expired") == 1
+
+
+@beside(V0_2)
+def test_both_count_results(both):
+    for klock in both:
+        assert klock.run("run", "n", "false").status == 1
+    for klock in both:
+        (group,) = json.loads(klock.run("stats", "--json").out)
+        assert (group["acquired"], group["succeeded"], group["failed"]) == (4, 2, 2)
+
+
+@beside_each
+def test_a_script_releases_with_another_version_than_its_keeper_has(both):
+    one, other = both
+    script = script_up(one, f"""set -e; eval "$(klock acquire --ttl 1h n)"
+        {other.path} check n; {other.path} renew --ttl 1h n; {other.path} run -n n true
+        sleep 1000 & trap "kill $!" EXIT
+        {other.path} release n; echo up $!; read -r line || echo over""")
+    assert other.run("run", "-n", "n", "true").status == 0
+    wait_until(lambda: not shells.keepers(one), what="the keeper has ended")
+    assert alive(int(script.out.split()[1]))
+    assert (shells.finish(script), script.out.split()[2:], script.err) == (0, ["over"], "")
+
+
+@beside(V0_2)
+def test_a_trap_s_release_with_the_other_version_stops_the_step_first(both):
+    one, other = both
+    script = script_up(one, f"""eval "$(klock acquire --ttl 1h n)" || exit
+        trap '{other.path} release n; exit 1' TERM; sleep 1000 & echo up $!; wait""")
+    following = other.next_holder_sees(int(script.out.split()[1]))
+    shells.await_keeper_check(one)
+    script.popen.terminate()
+    assert (script.wait(), following.wait(), following.out) == (1, 0, "")
+
+
+@beside_each
+def test_the_script_of_the_other_version_is_forced(both):
+    one, other = both
+    script = shells.hold(one, "n")
+    assert other.run("force-release", "--yes", "n").status == 0
+    assert script.wait() == 143 and other.is_free("n")
+
+
+@beside(V0_1, V0_2)
+def test_a_descriptor_is_unlocked_by_the_other_version(both):
+    one, other = both
+    script = script_up(one, f"exec 9>f; klock flock 9; echo up; read -r line; {other.path} flock -u 9; cat")
+    assert in_store(other) == [name_of(one)]
+    script.popen.stdin.write(b"\n")
+    script.popen.stdin.flush()
+    await_free(one)
+    assert (shells.finish(script), script.err) == (0, "")
+
+
+@beside_each
+def test_a_release_works_beside_records_and_pauses(store, old):
+    assert store.run("run", "--expect", "1h", "n", "true").status == 0
+    pause(store)
+    assert store.run("run", "n", "true").status == 75
+    for line in "run --once k n true", "once clear n k", "run n true", "list", "log", "stats", "stats --prometheus":
+        done = old.run(*line.split())
+        assert (done.status, done.err) == (0, ""), line
+    assert old.is_free("n") and story(store) == ["paused", "exit 0"] and store.run("resume", "n").status == 0
+    holder = store.hold("n")
+    assert old.run("force-release", "--yes", "n").status == 0 and holder.wait() == 79
+    assert story(store) == ["failed", "exit 0", "forced"]

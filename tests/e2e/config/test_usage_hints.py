@@ -117,11 +117,13 @@ def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
     assert all(f"```sh\nklock {example}\n" in manual for example in examples)
 
 
+@pytest.mark.deep
 def test_the_help_of_a_subcommand_leads_with_examples_that_work(on_local):
     pathlib.Path(on_local.directory, "job.sh").symlink_to("/bin/true")
     env = {"PATH": f"{pathlib.Path(on_local.path).parent}:{on_local.env['PATH']}"}
     held = 'lock=$(klock acquire nightly) && eval "$lock" || exit; '
-    before = {"renew": held, "check": held, "release": held, "once": "klock run --once 2026-12-25 nightly true; "}
+    before = {"renew": held, "check": held, "release": held, "once": "klock run --once 2026-12-25 nightly true; ",
+              "jobs": "klock run --expect 1h nightly true; ", "resume": "klock pause mailing --for 1h; "}
     after = {"watch": " --once", "force-release": " --yes"}  # they want a terminal
     says_no = {"status", "force-release"}  # the lock is free
     subcommands = re.findall(r"^  ([a-z-]+)  ", on_local.run("--help").out, re.M)
@@ -140,8 +142,7 @@ def test_the_help_of_a_subcommand_leads_with_examples_that_work(on_local):
 
 
 @pytest.mark.parametrize("words, status, advice", [
-    ("-- sudo true", 0, "no name given?"), ("-- bash true", 0, "no name given?"), ("-- python3 true", 0, "no name given?"),
-    ("-- /bin/echo true", 0, "no name given?"), ("sleep 5", 127, "no name given?"), ("-n 3 no-such true", 127, "--slots 3"),
+    ("sleep 5", 127, "no name given?"), ("-n 3 no-such true", 127, "--slots 3"),
     ("flock -n ./f true", 127, "klock flock")])
 def test_a_word_that_became_the_name(on_local, words, status, advice):
     done = on_local.run("run", *words.split())

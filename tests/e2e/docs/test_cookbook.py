@@ -31,7 +31,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 21 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 23 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -100,12 +100,15 @@ def test_flock(kitchen):
     everywhere, here, part, rest, itself = blocks("Crontab lines and scripts")
     for name in ("backup-this-host", "nightly-report"):
         kitchen.program(name, "klock list --names | grep -c ^flock:; env -u FLOCKER job; echo second: $?")
-    for code in cron_command(everywhere), cron_command(here), part, rest, itself:
+    for code in cron_command(here), part, rest, itself:
         kitchen.program("job", code.replace("/var/lock/", "./").replace("local:", f"local:{kitchen.directory}/locks"))
         for _ in range(2):
             done = kitchen.run("job")
             assert (done.status, done.out, done.err) == (0, f"{int('--url' not in code)}\nsecond: 1\n", ""), code
         wait_until(lambda: not kitchen.klock.run("list", "--names").out, what="the lock is released")
+    kitchen.logs("nightly-report")
+    line = cron_command(everywhere).replace("/var/lock/", "./")
+    assert [kitchen.shell(line).status for _ in range(2)] == [0, 1] and kitchen.logged() == ["nightly-report"]
     assert not kitchen.left_out("Crontab lines and scripts")
 
 
@@ -119,8 +122,9 @@ def test_host_by_host(redis_kitchen):
 
 
 def test_cron(kitchen):
-    first, second = blocks("A cron job on one of several hosts")
+    first, second, dry_run = blocks("A cron job on one of several hosts")
     kitchen.logs("nightly-report")
+    assert "would run now" in kitchen.shell(dry_run).out and not kitchen.logged()
     for host in [kitchen.start("sh", "-c", cron_command(first)) for _ in range(4)]:
         assert host.wait() == 0 and host.out == "" and (host.err == "" or "busy" in host.err)
     assert kitchen.run("sh", "-c", cron_command(first)).status == 0
@@ -130,6 +134,23 @@ def test_cron(kitchen):
         assert host.wait() == 0 and host.out + host.err == ""
     assert kitchen.logged() == ["nightly-report"] * 2
     assert not kitchen.left_out("A cron job on one of several hosts")
+
+
+def test_maintenance(kitchen):
+    (script,) = blocks("Maintenance")
+    (hold,) = inline_commands(sections()["Maintenance"])
+    kitchen.logs("load-orders", f"{UNTIL_GO}; echo loaded >>{kitchen.log}")
+    kitchen.logs("replace-disks", "klock run import true; echo $?")
+    job = kitchen.start("sh", "-c", "klock run import load-orders")
+    wait_until(kitchen.logged, what="the import runs")
+    maintenance = kitchen.start("sh", "-c", script)
+    wait_until(lambda: "paused" in kitchen.klock.state("import"), what="the pause")
+    kitchen.klock.let("go")
+    assert (job.wait(), maintenance.wait()) == (0, 0)
+    assert maintenance.out == "75\n" and "ask Eva" in maintenance.err
+    assert kitchen.logged() == ["load-orders", "loaded", "replace-disks"]
+    assert kitchen.shell(hold).status == 0 and not kitchen.klock.is_free("import")
+    assert not kitchen.left_out("Maintenance")
 
 
 def test_every_n_hours(kitchen):

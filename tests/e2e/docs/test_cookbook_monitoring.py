@@ -4,9 +4,9 @@ import json
 import subprocess
 import time
 
-from support.cookbook import Kitchen, blocks, cron_command
+from support.cookbook import Kitchen, blocks, cron_command, inline_commands, sections
 
-PROBE, EXPORT, RULES = blocks("Alert on a missed job")
+JOB, PROBE, EXPORT, RULES = blocks("Alert on a missed job")
 
 
 def cron(kitchen, line):
@@ -20,21 +20,23 @@ def promtool(*words, **more):
 
 def test_the_probe(store, tmp_path):
     kitchen = Kitchen(store, tmp_path / "kitchen")
-    store.run("run", "report", "false")
+    store.run("run", "--expect", "1ms", "report", "-c", "sleep 0.01; false")
     done = cron(kitchen, PROBE)
     assert done.status == 1 and done.out.startswith("report: ")
-    store.run("run", "report", "true")
+    store.run("run", "--expect", "26h", "report", "true")
     done = cron(kitchen, PROBE)
     assert (done.status, done.out, done.err) == (0, "", "")
 
 
 def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
-    on_redis.run("run", "report", "true")
-    on_redis.run("run", "broken", "false")
+    kitchen = Kitchen(on_redis, tmp_path / "kitchen")
+    kitchen.logs("nightly-report")
+    assert cron(kitchen, JOB).status == 0
+    on_redis.run("run", "--expect", "1ms", "broken", "false")
+    on_redis.run("pause", "--for", "2d", "report")
     on_redis.hold("busy")
     on_redis.queue("busy", 4)
-    kitchen = Kitchen(on_redis, tmp_path / "kitchen")
-    assert cron(kitchen, PROBE).status == 0
+    assert cron(kitchen, PROBE).status == 1
     done = cron(kitchen, EXPORT.replace("/var/lib/prometheus/node-exporter", str(tmp_path)))
     assert (done.status, done.out, done.err) == (0, "", "")
     metrics = (tmp_path / "klock.prom").read_text()
@@ -55,14 +57,19 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
 
     def firing(at, *alerts):
         samples = [{"labels": "{" + labels + "}", "value": 1} for labels in alerts]
-        return {"expr": 'count by (alertname, group) (ALERTS{alertstate="firing"})', "eval_time": at, "exp_samples": samples}
+        return {"expr": 'count by (alertname, group, name) (ALERTS{alertstate="firing"})', "eval_time": at, "exp_samples": samples}
 
-    early = ('alertname="KlockLastRunFailed",group="broken"', 'alertname="KlockWaitersPileUp",group="busy"')
+    early = ('alertname="KlockLastRunFailed",group="broken"', 'alertname="KlockWaitersPileUp",group="busy"',
+             'alertname="KlockJobLate",name="broken"')
     late = (*early, 'alertname="KlockHoldTooLong",group="busy"', 'alertname="KlockMetricsStale"')
-    missed = 'alertname="KlockNoSuccess",group="report"'
+    paused = 'alertname="KlockJobPausedTooLong",name="report"'
     tests = [{"interval": "5m", "input_series": series,
-              "promql_expr_test": [firing("5m"), firing("30m", *early), firing("25h", *late), firing("27h", *late, missed)]},
-             {"interval": "5m", "input_series": [], "promql_expr_test": [firing("30m", missed)]}]
+              "promql_expr_test": [firing("5m"), firing("30m", *early), firing("25h", *late), firing("27h", *late, paused)]},
+             {"interval": "5m", "input_series": [], "promql_expr_test": [firing("30m", 'alertname="KlockJobLate"')]}]
     (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5m", "tests": tests}))
     promtool("test", "rules", "tests.yml", cwd=tmp_path)
+
+    listing, forget = inline_commands(sections()["Alert on a missed job"])
+    assert "broken" in kitchen.shell(listing).out
+    assert kitchen.shell(forget.replace("report", "broken")).status == 0 and cron(kitchen, PROBE).status == 0
     assert not kitchen.left_out("Alert on a missed job")

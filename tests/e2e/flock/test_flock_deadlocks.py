@@ -59,11 +59,10 @@ def test_a_tree_does_not_wait_for_the_keeper_of_its_caller(store):
 
 
 @pytest.mark.parametrize("line", ["klock flock f true", "exec 9>f; klock flock 9"])
-@pytest.mark.parametrize("rename, warns", [("hostname other", True), (":", False)])
-def test_a_line_that_joins_the_hold_of_another_host_warns(on_redis, line, rename, warns):
+def test_a_line_with_the_token_joins_the_hold_of_another_host(on_redis, line):
     need_mount_namespace()
-    done = shells.run(on_redis, f"klock run {name_of(on_redis)} unshare --uts sh -c '{rename}; {line}'")
-    assert (done.status, "runs beside that holder" in done.err, bool(done.err)) == (0, warns, warns)
+    done = shells.run(on_redis, f"klock run {name_of(on_redis)} unshare --uts sh -c 'hostname other; {line}'")
+    assert (done.status, done.err) == (0, "")
 
 
 def test_a_try_does_not_wait_beside_a_waiter_on_the_same_descriptor(on_redis):
@@ -106,6 +105,7 @@ def test_readers_that_have_passed_do_not_starve_the_writer(on_redis):
     assert shells.finish(second) == 0 and (writer.wait(), third.wait(), third.out) == (0, 0, "in\n")
 
 
+@pytest.mark.deep
 def test_a_writer_that_waits_for_the_store_lets_a_nested_reader_have_the_file(on_redis):
     other_host = on_redis.hold(name_of(on_redis), "-s")
     reader = script_up(on_redis, f"klock flock -s g sh -c '{PAUSE}; klock flock -s f echo in'")
@@ -129,6 +129,7 @@ def test_a_service_on_the_host_of_a_waiting_writer_gets_the_file(on_redis):
     assert (writer.wait(), writer.out, writer.err) == (0, "ran\n", "")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("first, modes", [("klock flock -x 9", "-s -s -s -s"), (":", "-s -x"), ("klock flock -s 9", "-x -x -x")])
 def test_workers_that_lock_one_descriptor_at_once_agree_with_the_store(on_redis, first, modes):
     workers = f'for mode in {modes}; do klock flock $mode 9 & all="$all $!"; done; for one in $all; do wait $one || exit; done'
@@ -151,6 +152,7 @@ def test_a_command_does_not_leave_its_hold_to_a_line_that_waits_for_it(on_redis)
     await_free(on_redis)
 
 
+@pytest.mark.deep
 def test_a_line_waits_for_the_keeper_of_its_shells_last_lock_if_that_does_not_answer(on_redis):
     script = script_up(on_redis, "exec 9>f; klock flock -s --ttl 1h 9; echo up; read -r x; exec 9>f; klock flock 9; echo $?")
     keeper = shells.keeper(on_redis)

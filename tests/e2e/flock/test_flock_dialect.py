@@ -67,6 +67,7 @@ flock --verbose f true | sed -E 's/[0-9]+\.[0-9]{6}/N/'
 """.strip().splitlines()
 
 
+@pytest.mark.deep
 def test_lines_end_as_with_flock(store):
     def outcome(line):
         done = shells.run(store, line)

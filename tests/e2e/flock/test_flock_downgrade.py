@@ -40,6 +40,7 @@ def other_host(klock, *options):
     return run
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("option", ["", "-n", "-w 0.001"])
 def test_a_writer_waits_until_the_shared_lock_ends(remote, option):
     script = start_writer(remote, f"klock flock {option} -s 9 && klock flock -n -s f true")
@@ -51,6 +52,7 @@ def test_a_writer_waits_until_the_shared_lock_ends(remote, option):
     await_free(remote)
 
 
+@pytest.mark.deep
 def test_the_hold_that_keeps_a_writer_out_is_renewed(on_redis):
     script = start_writer(on_redis, f"klock flock --ttl {1.5 * SLOW} -s 9", f"--ttl {1.5 * SLOW}")
     writer = other_host(on_redis)
@@ -71,6 +73,7 @@ def test_readers_of_other_hosts_get_in_at_once(remote, option):
     assert [shells.finish(script), *(reader.wait() for reader in readers)] == [0, 0, 0]
 
 
+@pytest.mark.deep
 def test_a_writer_behind_a_reader_does_not_come_between(remote):
     script = start_writer(remote, "klock flock -s 9")
     reader, writer = other_host(remote, "--shared"), other_host(remote)
@@ -136,12 +139,6 @@ def test_a_change_of_mode_by_plain_flock_is_reported(on_redis, ours, plain):
     assert shells.finish(script) == 0
 
 
-@pytest.mark.parametrize("first, second", [("-x", "-s"), ("-s", "-x")])
-def test_a_change_of_mode_that_leaves_the_store_gets_a_warning(on_redis, first, second):
-    done = shells.run(on_redis, f"exec 9>f; klock flock --prefix a: {first} 9; klock flock {second} 9; :")
-    assert "hold in another store or prefix" in done.err
-
-
 def test_a_lock_that_plain_flock_has_taken_anew_is_reported(on_redis):
     script = script_up(on_redis, "exec 9>f; klock flock --ttl 1h 9; echo up; read -r line; flock -u 9; flock 9; echo anew; read -r line; true")
     keeper = shells.keeper(on_redis)
@@ -153,6 +150,7 @@ def test_a_lock_that_plain_flock_has_taken_anew_is_reported(on_redis):
     assert shells.finish(script) == 0
 
 
+@pytest.mark.deep
 def test_a_loop_that_opens_and_locks_its_descriptor_again_is_not_reported(on_redis):
     block = "{{ klock flock {} 9; sleep 0.02; }} 9>f"
     done = shells.run(on_redis, f"for round in $(seq 40); do {block.format('-s')}; {block.format('-x')}; done", timeout=60)

@@ -16,6 +16,8 @@ from support.flock import await_free, file_is_free, in_queue, in_store, name_of,
 from support.mounts import after_mounts, need_mount_namespace
 from support.proc import KERNEL, SLOW, alive, holds_for, wait_until
 
+pytestmark = pytest.mark.deep
+
 OTHER_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 NO_PTRACE = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
 CONTAINER = ["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
@@ -160,7 +162,7 @@ def test_a_keeper_yields_to_the_next_holders_in_other_containers(make_klock, red
 
 @pytest.mark.parametrize("line", ["klock flock -s f sh -c '{} cat <&7 &' 7<&0", "( klock flock -s 9; {} cat <&7 & ) 9>f 7<&0"])
 def test_a_reader_s_keeper_does_not_wait_for_a_reader_in_the_queue(service, on_redis, line):
-    script = script_up(service, line.format(OTHER_USER) + "; trap exit TERM; echo up; sleep 1000")
+    script = script_up(service, line.format(OTHER_USER) + "; trap exit TERM; echo up; sleep 1000", start_new_session=True)
     writer = on_redis.start("run", name_of(on_redis), "true")  # as on another host, it does not wait for the file
     wait_until(lambda: in_queue(on_redis) == 1, what="the writer waits")
     reader = on_redis.start("flock", "-s", "f", "true")
@@ -224,13 +226,6 @@ def test_process_1_leaves_no_file_locked_without_a_keeper(on_redis):
     need_mount_namespace()
     done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} klock flock 9; echo $?; flock -n f echo free")
     assert done.out.split() == ["64", "free"] and "process 1" in done.err
-
-
-@pytest.mark.parametrize("inside, warns", [("", True), ("exec 9>f;", False)])
-def test_a_container_that_locks_a_descriptor_from_outside_gets_a_warning(on_redis, inside, warns):
-    need_mount_namespace()
-    done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} sh -c '{inside} klock flock 9; exit'")
-    assert done.status == 0 and ("the hold ends with this container" in done.err) == warns
 
 
 @pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
@@ -392,7 +387,7 @@ def test_a_keeper_that_can_see_nothing_says_so(invisible):
 
 
 def test_a_holder_that_becomes_invisible_is_stopped_when_its_lease_is_lost(invisible, client):
-    script = invisible(f"touch f; exec {OTHER_USER} sh -c 'exec 9<f; klock flock --ttl 2s 9; echo up; exec sleep 1000'")
+    script = invisible(f"touch f; exec {OTHER_USER} sh -c 'exec 9<f; klock flock --ttl {2 * SLOW} 9; echo up; exec sleep 1000'")
     wait_until(lambda: "up" in script.out, what="held")
     assert client.delete("klock:flock:/run/lock/f") == 1
     script.wait()
@@ -495,7 +490,8 @@ def under_hidepid(on_redis, hidden_cat, tmp_path):
     return start
 
 
-@pytest.mark.parametrize("sender, is_kept", [("kill $keeper", True), ("sh -c 'kill $0; sleep 0.3' $keeper", False)], ids=["init", "other"])
+@pytest.mark.parametrize("sender, is_kept", [
+    ("kill $keeper", True), ("sh -c 'kill $0; echo sent; until [ -e seen ]; do sleep 0.02; done' $keeper", False)], ids=["init", "other"])
 def test_term_to_the_keeper_from_a_hidden_sender(on_redis, under_hidepid, sender, is_kept):
     script = under_hidepid("read -r line", f"until [ -e go ]; do sleep 0.02; done; keeper=$(pgrep -x klock-keeper); {sender}; echo sent")
     on_redis.let("go")
@@ -504,6 +500,7 @@ def test_term_to_the_keeper_from_a_hidden_sender(on_redis, under_hidepid, sender
         assert holds_for(lambda: not on_redis.is_free("n"), 0.5)
     else:
         wait_until(lambda: "goes on without the lock" in script.err and on_redis.is_free("n"), what="the script is told")
+    on_redis.let("seen")
     shells.finish(script)
 
 

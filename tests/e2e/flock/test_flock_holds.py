@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """Whom `klock flock` excludes, and for how long."""
-import fcntl
 import os
 import pathlib
 import re
@@ -13,7 +12,7 @@ import sys
 import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_store, name_of, script_up
-from support.proc import alive, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, wait_until
 
 # Each holds f until its standard input ends.
 FORMS = {
@@ -89,6 +88,7 @@ def test_a_second_store_for_one_descriptor(on_redis):
     assert done.out.split() == [name_of(on_redis)]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("mode", ["-x", "-s"])
 def test_a_descriptor_that_was_sent_to_another_process_keeps_the_hold(on_redis, mode):
     ours, theirs = socket.socketpair()
@@ -105,10 +105,11 @@ def test_a_descriptor_that_was_sent_to_another_process_keeps_the_hold(on_redis, 
     await_free(on_redis)
 
 
+@pytest.mark.deep
 def test_the_callers_descriptor_keeps_the_hold_of_a_killed_klock(on_redis):
-    script = script_up(on_redis, """exec 9>f
-        klock flock --ttl 2s --fd 9 sh -c 'kill -9 $(ps -o ppid= -p $PPID); exec sleep 1000'; echo up; cat""")
-    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 2.5) and not file_is_free(on_redis)
+    script = script_up(on_redis, f"""exec 9>f
+        klock flock --ttl {2 * SLOW} --fd 9 sh -c 'kill -9 $(ps -o ppid= -p $PPID); exec sleep 1000'; echo up; cat""")
+    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 2.25 * SLOW) and not file_is_free(on_redis)
     shells.finish(script)
     await_free(on_redis)
 
@@ -178,6 +179,7 @@ def test_a_wait_that_can_end_is_not_refused(store, line):
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
 
 
+@pytest.mark.deep
 def test_a_detached_line_is_not_refused_while_its_caller_releases(on_redis, redis):
     """By then klock has adopted the line, and sleeps with the line as its only child."""
     script = script_up(on_redis, "klock flock -o --store-timeout 30 f sh -c 'setsid -f klock flock f echo ran; echo up; cat'")
@@ -189,16 +191,15 @@ def test_a_detached_line_is_not_refused_while_its_caller_releases(on_redis, redi
     assert (is_silent, script.wait(), script.err) == (True, 0, "")
 
 
-def test_a_detached_line_is_not_refused_during_a_slow_hand_over(on_local):
-    """The guard has adopted the helper, and stays for as long as a full pipe holds up klock's warning about it."""
-    reader, writer = os.pipe()
-    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
-    job = on_local.start("flock", "f", "sh", "-c", "sh -c 'klock flock f echo ran; :' 3>&- 2>&1 & exit 1",
-                         env=shells.environment(on_local), stderr=open(writer, "wb"))
-    with open(reader, "rb", buffering=0) as pipe:
-        is_waiting = holds_for(lambda: job.out == "" and job.status is None, 2)
-        pipe.read(1 << 20)
-        assert (is_waiting, job.wait(), wait_until(lambda: job.out, what="the line has its turn")) == (True, 1, "ran\n")
+def test_a_detached_line_is_not_refused_during_a_slow_hand_over(on_local, preload):
+    """The guard has adopted the helper, and stays until klock has dealt with the end of the command."""
+    job = on_local.start("flock", "f", "sh", "-c", ": >pause; sh -c 'klock flock f echo ran; :' 3>&- & exit 1",
+                         env={**shells.environment(on_local), **preload("e2e/support/slow_report.c")})
+    wait_until(lambda: os.path.exists(f"{on_local.directory}/pause"), what="the command runs")
+    is_waiting = holds_for(lambda: (job.out, job.err, job.status) == ("", "", None), 1)
+    os.remove(f"{on_local.directory}/pause")
+    assert is_waiting, job.err
+    assert (job.wait(), wait_until(lambda: job.out, what="the line has its turn")) == (1, "ran\n")
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "zsh", "mksh"])
@@ -356,7 +357,8 @@ def test_an_odd_limit_for_the_stack(store, line, kilobytes):
 
 
 def test_a_descriptor_keeps_its_name_if_the_file_is_renamed_during_the_wait(on_redis):
-    first = script_up(on_redis, "exec 9>f; flock 9; echo up; read x; mv f rotated")
+    # In a container, /proc/locks shows a lock and its waiters only while the process lives that has taken it.
+    first = script_up(on_redis, "flock f sh -c 'echo up; read x; mv f rotated'")
     second = shells.start(on_redis, "exec 9>f; klock flock 9; klock list --names")
     inode = os.stat(f"{on_redis.directory}/f").st_ino
     wait_until(lambda: re.search(rf"-> FLOCK .*:{inode} ", pathlib.Path("/proc/locks").read_text()), what="it waits")
@@ -364,6 +366,7 @@ def test_a_descriptor_keeps_its_name_if_the_file_is_renamed_during_the_wait(on_r
     assert (second.wait(), second.out) == (0, name_of(on_redis) + "\n")
 
 
+@pytest.mark.deep
 def test_status_does_not_read_the_descriptors_of_each_reader_for_each_other_reader(on_local):
     readers = [on_local.start("flock", "-s", "f", "sh", "-c", "echo up; exec sleep 1000") for _ in range(20)]
     wait_until(lambda: all(reader.out for reader in readers), 20, "all readers hold")

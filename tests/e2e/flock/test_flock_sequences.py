@@ -10,6 +10,8 @@ from support.flock import name_of
 from support.mounts import after_mounts
 from support.proc import wait_until
 
+pytestmark = pytest.mark.deep
+
 DESCRIPTORS = (5, 6, 7)
 
 
@@ -55,7 +57,7 @@ def has_a_lock(shell):
     return shell.do("grep -qs ^lock: /proc/$$/fdinfo/* $(printf '/proc/%s/fdinfo/[567] ' $(jobs -p))") == 0
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in (1, 2))])
+@pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("hosts, removes", [(1, False), (1, True), (2, False)])
 def test_the_statuses_and_the_holds_are_those_of_flock(on_redis, client, seed, hosts, removes):
     for directory in ("plain", "ours"):

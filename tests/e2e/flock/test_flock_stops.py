@@ -74,6 +74,7 @@ def test_a_step_in_a_session_of_its_own_is_stopped_below_its_wrapper(store):
     assert not alive(int(script.out.split()[1])) and script.wait() == 143
 
 
+@pytest.mark.deep
 def test_a_script_is_stopped_if_its_klock_is_killed_during_an_outage(on_redis, redis):
     script = script_up(on_redis, f"exec 9>f; klock flock --ttl {2 * SLOW} --fd 9 sh -c 'echo up; sleep 1000' & echo $! >pid; wait; read -r line")
     path = pathlib.Path(on_redis.directory, "pid")
@@ -110,6 +111,7 @@ def test_a_script_may_tidy_up_when_systemd_stops_its_service(store):
     await_free(store)
 
 
+@pytest.mark.deep
 def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):
     line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'setsid sleep 1000 & echo up $!; wait'")
     line.send(signal.SIGSTOP)
@@ -118,12 +120,14 @@ def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):
     assert line.wait() == 79
 
 
+@pytest.mark.deep
 def test_a_keeper_that_has_joined_a_short_lease_lets_the_work_run(on_redis):
     line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'klock flock --ttl 10m 3 && echo up && read -r line; exit 3'")
     assert holds_for(lambda: line.status is None, 2.2 * SLOW)
     assert (shells.finish(line), line.err) == (3, "")
 
 
+@pytest.mark.deep
 def test_the_keeper_renews_and_notices_a_loss(on_redis, client):
     script = script_up(on_redis, f"exec 9>f; klock flock --ttl {2 * SLOW} 9; echo up; read -r line")
     key = "klock:" + name_of(on_redis)
@@ -178,6 +182,7 @@ SURVIVOR = "exec 7<&0; (trap '' TERM HUP; echo up; cat <&7; echo tidied) & wait"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.deep
 def test_a_child_that_outlasts_a_signal_finishes_under_the_lock(store, number):
     line = script_up(store, f'exec klock flock --ttl {3 * SLOW} f sh -c "{SURVIVOR}"')
     line.send(number)
@@ -271,21 +276,12 @@ def test_a_step_gets_its_keeper_if_klock_is_frozen_just_after_its_script(on_redi
     await_free(on_redis)
 
 
+@pytest.mark.deep
 def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
     job = held_back_before_its_keeper(on_redis, "delay_enter=3s")
     job.send(signal.SIGKILL)
     await_free(on_redis)
     assert not alive(int(job.out))
-
-
-def test_the_step_of_a_killed_script_whose_trap_unlocks_is_named(on_redis):
-    script = script_up(on_redis, "exec 9>f; klock flock 9; trap 'klock flock -u 9' EXIT; sh -c 'echo up $$; exec sleep 1000'; :")
-    step = int(script.out.split()[1])
-    wait_until(lambda: any(p.pid == step and p.comm == "sleep" for p in on_redis.leftovers()), what="the step sleeps")
-    script.await_rest()
-    script.send(signal.SIGTERM)
-    wait_until(lambda: f"process {step} (sleep) goes on without the lock" in script.err, what="the step is named")
-    os.kill(step, signal.SIGKILL)
 
 
 def test_the_caller_of_fd_hears_of_a_loss_since_the_last_renewal(on_redis, redis):

@@ -32,6 +32,10 @@ MADE = {
         ("root", "klock run --url local:/var/lib/work/group n true; look", "group/events.log", NOBODY, 0o664),
         ("nobody", "klock run n true; look", f"{STATE}/events.log", NOBODY, 0o600),
     ],
+    "job_file.cpp": [
+        ("nobody", f"{GROUP} n true; look", "group/new/statistics.jobs", NOBODY, 0o664),
+        ("nobody", "klock run n true; klock jobs --forget n; look", f"{STATE}/statistics.jobs", NOBODY, 0o600),
+    ],
     "markers.cpp": [
         ("nobody", f"{GROUP} --once k n true; look", "group/new/*.once", NOBODY, 0o644),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),

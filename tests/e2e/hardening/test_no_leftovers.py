@@ -4,10 +4,10 @@ import os
 import signal
 
 from support.proc import marked, wait_until
-from support.runner import lock_files
+from support.runner import SHORT_LEASE, lock_files
 from support.sizes import sizes
 
-FENCE = ("fence", "}:events", "}:groups", "}:stats:n")  # what may stay: the parts of keys
+FENCE = ("fence", "}:events", "}:groups", "}:stats:n", "}:jobs")  # what may stay: the parts of keys
 
 
 def test_every_key_has_an_expiry_all_the_time(on_redis, redis, client):  # C32
@@ -17,8 +17,8 @@ def test_every_key_has_an_expiry_all_the_time(on_redis, redis, client):  # C32
             assert client.pttl(key) != -1, key  # -2: gone meanwhile
         return found
 
-    holder = on_redis.hold("n", "--ttl", "2s", "--min-hold", "1s")
-    waiters = on_redis.queue("n", 3, options=("--ttl", "2s"))
+    holder = on_redis.hold("n", *SHORT_LEASE, "--min-hold", "1s")
+    waiters = on_redis.queue("n", 3, options=SHORT_LEASE)
     on_redis.run("run", "-n", "n", "--", "true")
     assert len(check()) >= 4
     on_redis.start("force-release", "--yes", "-w", "100ms", "--reason", "x", "n")
@@ -33,7 +33,7 @@ def test_nothing_but_the_fence_stays_in_the_database(on_redis, redis, client):
     holder.send(signal.SIGTERM)
     assert [waiter.wait() for waiter in waiters] == [0, 0]
     assert redis.keys(*FENCE) == []
-    assert 0 < client.pttl(redis.keys()[0]) <= 30 * 24 * 3600 * 1000
+    assert 0 < client.pttl(redis.keys("}:jobs")[0]) <= 30 * 24 * 3600 * 1000 < client.pttl("{klock:}:jobs") <= 400 * 24 * 3600 * 1000
 
 
 @sizes("count", 200, 2000)
@@ -50,8 +50,8 @@ def test_thousands_of_refused_runs_leave_nothing(on_redis, redis, count):  # R27
 
 
 def test_killed_waiters_leave_keys_that_expire(on_redis, redis, client):
-    holder = on_redis.hold("n", "--ttl", "1s")
-    for waiter in on_redis.queue("n", 3, options=("--ttl", "1s")):
+    holder = on_redis.hold("n", *SHORT_LEASE)
+    for waiter in on_redis.queue("n", 3, options=SHORT_LEASE):
         waiter.send(signal.SIGKILL)
         waiter.wait()
     holder.send(signal.SIGTERM)

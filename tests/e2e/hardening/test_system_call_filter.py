@@ -15,6 +15,7 @@ klock once show n k; klock once clear n k; klock flock f true; klock flock f sh 
 exec 9>f; klock flock 9; klock status ./f; klock flock -u 9
 lock=$(klock acquire n); eval "$lock"; klock renew n; klock check n; klock status n; klock list; klock watch --once
 klock release n; klock wait n; klock acquire --for 1h n; klock force-release --yes n
+klock jobs; klock pause n --for 1h; klock resume n; klock jobs --forget n
 klock log; klock stats; klock stats --prometheus; klock doctor || test $? = 1; klock completion bash"""
 
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from support.proc import wait_until
+from support.runner import SHORT_LEASE
 
 EVIL = {
     "escapes": "\x1b]0;owned\x07\x1b[2J",
@@ -99,7 +100,7 @@ def test_waiters_are_shown_safely(on_redis, client, kind):
 
 @pytest.mark.parametrize("kind", EVIL)
 def test_stop_request_of_another_administrator_is_shown_safely(on_redis, client, kind):
-    holder = on_redis.hold("n", "--ttl", "3s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     hold = on_redis.state("n")["holders"][0]["id"]
     client.hset("{klock:n}:requests", hold, json.dumps({"by": EVIL[kind], "reason": EVIL[kind], "id": hold}))
     assert holder.wait() == 79

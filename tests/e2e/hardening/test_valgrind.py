@@ -9,8 +9,6 @@ import signal
 import pytest
 from support.proc import wait_until
 
-pytestmark = pytest.mark.deep
-
 STATUS_OF_A_FAULT = 99
 
 

@@ -51,11 +51,6 @@ def test_a_shell_does_not_go_on_when_the_hold_has_ended_with_a_wrapper(with_proc
     assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
 
 
-def test_a_parent_that_cannot_be_checked_is_told(with_proc):
-    assert "--pid $$" in shells.run(with_proc(NONE), "timeout 20 klock acquire n >/dev/null").err
-    assert shells.run(with_proc(NONE), "timeout 20 klock acquire --pid $$ m >/dev/null").err == ""
-
-
 def test_a_stop_that_cannot_see_the_steps_says_so(with_proc, on_local):
     script = shells.hold(with_proc(NONE), "n")
     forced = on_local.run("force-release", "--yes", "n")

@@ -11,6 +11,8 @@ from support.independent import Independent
 from support.proc import SLOW, wait_until, wipe_out
 from support.sentinels import Sentinels
 
+pytestmark = pytest.mark.deep
+
 sites, anywhere = every_kind.sites, every_kind.anywhere
 TTL = ("--ttl", str(1 * SLOW))
 
@@ -88,7 +90,6 @@ def test_jobs_that_an_outage_has_stopped(on_redis, redis, wrong_clock, hours):
     assert not [field for field in redis.client().hkeys("{klock:}:stats:n") if field.startswith("open ")]
 
 
-@pytest.mark.deep
 def test_a_job_that_a_failover_has_stopped(make_klock, tmp_path):
     site = Sentinels(tmp_path)
     try:
@@ -122,7 +123,8 @@ def test_a_redlock_server_that_has_missed_the_release(make_klock, tmp_path):
     site = Independent(tmp_path, 3)
     try:
         klock, late = make_klock(site.url), site.servers[0]
-        holder = klock.hold("n", *TTL, command="until test -e go; do sleep 0.02; done")
+        # The time that a server has for an answer follows from the lease, and both remaining servers have to answer.
+        holder = klock.hold("n", "--ttl", f"{5 * SLOW}s", command="until test -e go; do sleep 0.02; done")
         wait_until(lambda: late.client().exists("{klock:}:stats:n"), what="all have it")
         late.client().save()
         late.kill()

@@ -11,7 +11,9 @@ import time
 
 import pytest
 from support import shells
+from support.counted import groups
 from support.proc import SLOW, alive, guard_of, wait_until, wipe_out
+from support.runner import SHORT_LEASE
 
 EXPIRY = {"timeout": 20}
 
@@ -65,6 +67,7 @@ def test_a_killed_klock_is_told_by_its_guard(store):
     assert only(store, "released")["reason"] == "klock was killed"
 
 
+@pytest.mark.deep
 def test_a_killed_klock_is_told_though_the_next_holder_is_quicker_than_its_guard(store):
     def killed():
         return [event for event in events_of(store) if event.get("reason") == "klock was killed"]
@@ -170,7 +173,7 @@ def test_a_second_acquire_of_the_same_shell_is_no_timeout(store):
 
 
 def test_lost_when_the_record_is_taken_away(store, request):
-    holder = store.hold("n", "--ttl", "3s")
+    holder = store.hold("n", *SHORT_LEASE)
     if store.url.startswith("local:"):
         directory = request.getfixturevalue("local_directory")
         (directory / next(name for name in os.listdir(directory) if name.endswith(".lock"))).unlink()
@@ -188,23 +191,18 @@ def test_expired_is_told_by_whoever_comes_next(on_redis, mode):
     event = only(on_redis, "expired")
     assert event["id"] == events_of(on_redis)[0]["id"] and event["held_ms"] >= 900 * SLOW
     assert [kind for kind in kinds(on_redis) if kind != "waiting"] == ["acquired", "expired", "acquired", "released"]
+    group = groups(on_redis)["n"]
+    assert (group["acquired"], group["expired"], group["released"]) == (2, 1, 1)
 
 
-def test_expired_is_told_long_after(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "2s")
-    wipe_out(holder)
-    wait_until(lambda: not client.exists("klock:n"), what="the lease has ended")
-    assert on_redis.run("run", "-s", "n", "--", "true").status == 0
-    only(on_redis, "expired")
-
-
+@pytest.mark.deep
 def test_renewed_late(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "4s", "--on-lost", "warn")
+    holder = on_redis.hold("n", "--ttl", f"{4 * SLOW}s", "--on-lost", "warn")
     redis.freeze()
-    time.sleep(2.5)  # more than half of the lease, less than all
+    time.sleep(2.5 * SLOW)  # more than half of the lease, less than all
     redis.thaw()
     wait_until(lambda: "renewed_late" in kinds(on_redis), what="the late renewal is told")
-    assert 2000 < only(on_redis, "renewed_late")["late_ms"]
+    assert 2000 * SLOW < only(on_redis, "renewed_late")["late_ms"]
     holder.send(signal.SIGTERM)
     holder.wait()
 
@@ -297,7 +295,7 @@ def test_what_one_may_not_write_does_not_harm(make_klock, redis, client):
     client.execute_command("ACL", "SETUSER", "batch", "on", ">pw", "~klock:*", "~{klock:n}:*", "&{klock:*",
                            "+@all", "-@dangerous")
     store = make_klock(redis.url.replace("redis://", "redis://batch:pw@"))
-    holder = store.hold("n", "--ttl", "2s")
+    holder = store.hold("n", "--ttl", "1h")
     assert client.exists("klock:n") and not client.exists("{klock:}:events")
     holder.send(signal.SIGTERM)
     holder.wait()
@@ -322,7 +320,7 @@ def test_local_file_is_bounded(on_local, local_directory):
     line = log.read_text().splitlines()[0] + "\n"
     log.write_text(line * (2 * 1024 * 1024 // len(line) + 1))
     on_local.run("run", "m", "--", "true")
-    assert sorted(path.name for path in local_directory.glob("[!.]*")) == ["events.log", "events.log.1", "statistics"]
+    assert sorted(path.name for path in local_directory.glob("[!.]*")) == ["events.log", "events.log.1", "statistics", "statistics.jobs"]
     assert [event["name"] for event in events_of(on_local, "m")] == ["m", "m"]
     assert log.stat().st_size < 10000
 
@@ -390,9 +388,10 @@ def test_audit_to_a_socket_of_syslog(store, tmp_path):
     assert json.loads(second.split("]: ", 1)[1])["event"] == "released"
 
 
+@pytest.mark.deep
 def test_audit_file_tells_of_a_loss_without_contact(on_redis, redis, tmp_path):
     audit = tmp_path / "audit.jsonl"
-    holder = on_redis.hold("n", "--ttl", "1s", "--audit-file", str(audit))
+    holder = on_redis.hold("n", *SHORT_LEASE, "--audit-file", str(audit))
     redis.freeze()
     assert holder.wait() == 79
     redis.thaw()
@@ -446,10 +445,11 @@ def test_a_forced_end_of_a_joined_hold(store):
     assert kinds(store) == ["acquired", "forced"] and only(store, "forced")["reason"] == "stuck"
 
 
-def test_a_loss_without_contact_is_told_once(on_redis):
-    holder = on_redis.hold("n", "--ttl", "1s")
+@pytest.mark.deep
+def test_a_loss_without_contact_is_told_once(on_redis, client):
+    holder = on_redis.hold("n", *SHORT_LEASE)
     holder.send(signal.SIGSTOP)
-    time.sleep(1.5)  # the guard ends the command in that time
+    wait_until(lambda: not client.exists("klock:n"), what="the lease has ended")
     holder.send(signal.SIGCONT)
     assert holder.wait() == 79
     assert on_redis.run("run", "n", "--", "true").status == 0
@@ -465,11 +465,13 @@ def test_a_loss_that_was_found_out_is_no_expiry_as_well(on_redis, client):
     assert kinds(on_redis) == ["acquired", "lost", "acquired", "released"]
 
 
-def test_an_expired_lease_was_held_until_it_ended(on_redis, client):
+@pytest.mark.deep
+@pytest.mark.parametrize("mode", ["-x", "-s"])
+def test_an_expired_lease_was_held_until_it_ended(on_redis, client, mode):
     wipe_out(on_redis.hold("n", "--ttl", "2s"))
     wait_until(lambda: not client.exists("klock:n"), what="the lease has ended")
     time.sleep(1.5)  # nobody comes
-    on_redis.run("run", "n", "--", "true")
+    assert on_redis.run("run", mode, "n", "--", "true").status == 0
     assert only(on_redis, "expired")["held_ms"] < 2000 + 1400 * SLOW
 
 
@@ -502,6 +504,7 @@ def test_audit_file_of_the_one_who_forces(store, tmp_path):
     assert line["event"] == "forced" and line["reason"] == "x"
 
 
+@pytest.mark.deep
 def test_a_full_log_says_that_it_may_not_reach_back_far_enough(on_redis, client):
     assert on_redis.run("run", "n", "true").status == 0 and on_redis.run("log", "--since", "1h").err == ""
     (_, event), *_ = client.xrange("{klock:}:events")

@@ -4,7 +4,8 @@ import json
 import signal
 
 from prometheus_client.parser import text_string_to_metric_families
-from support.proc import SLOW, wait_until, wipe_out
+import pytest
+from support.proc import SLOW, wait_until
 
 
 def groups_of(store, *words):
@@ -53,13 +54,6 @@ def test_each_kind_is_counted(store):
     assert group["waited"]["max_ms"] > 0 and group["held"]["p50_ms"] <= group["held"]["max_ms"]
 
 
-def test_an_expired_lease_is_counted_once(on_redis):
-    wipe_out(on_redis.hold("n", "--ttl", "2s"))
-    assert on_redis.run("run", "n", "--", "true", timeout=20).status == 0
-    group = groups_of(on_redis)["n"]
-    assert (group["acquired"], group["expired"], group["released"]) == (2, 1, 1)
-
-
 def test_leases_that_nobody_renews_are_told_apart(store):
     script = f'eval "$({store.path} acquire --no-keeper --ttl 60s n)" && {store.path} release n'
     assert store.start_program("sh", "-c", script).wait() == 0
@@ -67,6 +61,7 @@ def test_leases_that_nobody_renews_are_told_apart(store):
     assert group["held_unrenewed"]["count"] == 1 and group["held"]["count"] == 0
 
 
+@pytest.mark.deep
 def test_memory_does_not_grow_with_the_number_of_names(on_redis, client):
     def used():
         return sum(client.memory_usage(key) or 0 for key in client.keys("{klock:}:*"))

@@ -10,7 +10,8 @@ import stat
 import pytest
 from support.hosts import DAEMON, become
 from support.proc import alive, guard_of, holds_for, wait_until, wipe_out
-from support.runner import NOBODY
+from support.runner import NOBODY, let_go
+from support.users import gets, reserve, shell
 
 FILE = "/run/lock/klock.all/klock:n.lock"
 AS_NOBODY = " ".join(become(NOBODY))
@@ -20,29 +21,6 @@ UNTIL_LET = "until [ -e let ]; do sleep 0.02; done"
 @pytest.fixture(params=["root nobody", "nobody root", "nobody daemon"])
 def two(request, host):
     return [getattr(host, name) for name in request.param.split()]
-
-
-def gets(user, *options):
-    done = user.run("run", "-n", *options, "n", "--", "true")
-    assert done.status in (0, 75), done.err
-    return done.status == 0
-
-
-def shell(user, script):
-    done = user.start_program("sh", "-ec", script)
-    assert done.wait() == 0, done.err
-    return done
-
-
-def end(holder):
-    holder.send(signal.SIGTERM)
-    assert holder.wait() == 143, holder.err
-
-
-def reserve(user, *options):
-    done = user.run("acquire", "-n", *options, "n")
-    assert done.status == 0, done.err
-    return re.search("KLOCK_TOKEN=.?([0-9a-f]{32})", done.out)[1]
 
 
 def owner_and_mode(path):
@@ -55,7 +33,7 @@ def test_the_second_user_waits_and_nothing_is_left(host, two):
     assert not gets(second) and second.run("wait", "-w", "0.05", "n").status == 75
     waiters = second.queue("n", 3, "sh", "-c", "echo {} >>order")
     assert holds_for(lambda: not (host.work / "order").exists(), 0.3)
-    end(holder)
+    let_go(holder)
     assert [(waiter.wait(), waiter.err) for waiter in waiters] == [(0, "")] * 3
     assert (host.work / "order").read_text().split() == ["0", "1", "2"]
     assert host.root.run("list").out == "" and host.entries() == []
@@ -89,7 +67,7 @@ def test_readers_and_slots_are_counted_together(host, two):
     assert not gets(first, "--slots", "2") and not gets(second, "--slots", "2") and gets(second, "-s")
     assert len(second.state("n")["holders"]) == 3
     (waiter,) = second.queue("n", 1, options=["--slots", "2"])
-    end(slots[0])
+    let_go(slots[0])
     assert waiter.wait() == 0 and reader.status is None
 
 
@@ -98,7 +76,7 @@ def test_a_shell_holds_against_others(two):
     script = first.start_program("sh", "-c", 'eval "$(klock acquire n)" && echo up && exec sleep 1000')
     wait_until(lambda: "up" in script.out)
     assert not gets(second) and second.state("n")["holders"][0]["pid"] == script.pid
-    end(script)
+    let_go(script)
     wait_until(lambda: gets(second))
 
 
@@ -191,7 +169,7 @@ def test_a_file_that_vanishes_is_made_anew(host, how):
         shell(host.root, how.replace("away", f"away{round_}"))
         wait_until(lambda: not host.daemon.is_free("n"))
         assert not gets(host.daemon)
-    end(holder)
+    let_go(holder)
     assert holder.err == ""
 
 
@@ -262,7 +240,7 @@ def test_frozen_waiters_hold_nobody_up(host):
     frozen, behind = host.nobody.queue("n", 2)
     (other,) = host.daemon.queue("n", 1)
     frozen.send(signal.SIGSTOP)
-    end(holder)
+    let_go(holder)
     assert (behind.wait(), other.wait()) == (0, 0)
 
 
@@ -273,7 +251,7 @@ def test_flock_on_the_file_holds_the_lock_and_is_named(host):
     (seen,) = host.daemon.state("n")["holders"]
     assert (seen["user"], seen["pid"]) == ("nobody", other.pid) and not gets(host.root)
     (waiter,) = host.daemon.queue("n", 1)
-    end(other)
+    let_go(other)
     assert waiter.wait() == 0
 
 
@@ -318,7 +296,7 @@ def test_a_directory_that_cannot_be_listed_still_excludes(host):
     shell(host.root, "install -d -m 1733 /run/lock/klock.all")
     holder = host.nobody.hold("n")
     assert not gets(host.daemon)
-    end(holder)
+    let_go(holder)
     reserve(host.nobody, "--for", "1m")
     assert not gets(host.daemon)
 
@@ -370,13 +348,6 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
     wait_until(lambda: "up" in cron.out, what="held")
     assert host.root.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
     assert cron.wait() == 0 and "stuck" in cron.out
-
-
-def test_marks_that_another_home_hides_are_named(host):
-    shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work/real:/bin/sh' >passwd; mount --bind passwd /etc/passwd; ln -s real link")
-    for home, is_told in ("other", False), ("real", False), ("link", False), ("other", True):
-        run = host.nobody.start_program("env", f"HOME=/var/lib/work/{home}", "klock", "run", "--once", "k", "n", "true")
-        assert (run.wait(), "real/.local/state/klock/once do not count" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 
 def test_a_dangling_link_for_all_configuration_is_named(host):
@@ -450,7 +421,7 @@ def test_a_forced_release_reaches_every_nested_reader_of_another_user(host):
 def test_a_request_that_cannot_reach_a_nested_run_is_an_error(host):
     first = host.nobody.hold("n", "-s")  # makes the file, whose times only its owner may set
     guest = guest_of(host, host.daemon.hold("n", "-s", **READER))
-    end(first)
+    let_go(first)
     forced = host.daemon.run("force-release", "--yes", "-w", "1", "n")
     assert forced.status == 77 and "as root" in forced.err and guest.status is None
     assert host.root.run("force-release", "--yes", "n").status == 0 and guest.wait() == 79
@@ -461,9 +432,3 @@ def test_root_of_a_user_namespace_leaves_roots_directory_to_root(host):
     assert host.nobody.hold("n") and not host.path("/run/lock/klock").exists()
     assert host.root.run("run", "other", "true").status == 0
     assert host.root.run("run", "-n", "n", "true").status == 75
-
-
-def test_the_printed_url_of_the_default_store_warns_of_its_other_marks(host):
-    named = "run", "--url", "local:/run/lock/klock", "--once", "k", "n", "true"
-    assert (host.root.run(*named).err, host.root.run("run", "--once", "k", "n", "true").err) == ("", "")
-    assert "/var/lib/klock/once do not count" in host.root.run(*named).err

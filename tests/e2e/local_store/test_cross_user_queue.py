@@ -4,7 +4,8 @@ import signal
 
 import pytest
 from support.proc import holds_for
-from test_frozen_waiters import Row, freeze, let_go
+from support.runner import let_go
+from support.waiters import Row, freeze
 
 TURN = 0.7  # seconds
 

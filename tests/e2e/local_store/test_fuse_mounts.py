@@ -27,7 +27,7 @@ def mount(tmp_path):
                 return view in mounts.read()
 
         wait_until(is_mounted, what="mounted")
-        return view, ["nsenter", f"--target={servers[-1].pid}", "--mount"]
+        return view, ["nsenter", f"--target={servers[-1].pid}", "--mount", "--root"]
 
     yield make
     for server in servers:

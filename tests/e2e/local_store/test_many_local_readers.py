@@ -5,7 +5,7 @@ import os
 
 import pytest
 from support.proc import wait_until
-from test_cross_user_locks import reserve
+from support.users import reserve
 
 FEW, MANY = 10, 100
 
@@ -28,7 +28,6 @@ def take(klock, count, mode="-s"):
     assert klock.start_program("sh", "-ec", script, klock.path).wait(30) == 0
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("mode", ["-s", "--slots 10000"])
 def test_ten_times_the_readers_cost_at_most_twelve_times_as_much(local, mode):
     costs = []
@@ -39,7 +38,6 @@ def test_ten_times_the_readers_cost_at_most_twelve_times_as_much(local, mode):
     assert costs[1] <= 12 * costs[0]
 
 
-@pytest.mark.deep
 def test_one_more_reader_does_not_read_the_records_of_all_others(local):
     take(local, MANY)
     among_many = calls(local, "acquire", "-s", "--for", "10m", "n")
@@ -47,7 +45,6 @@ def test_one_more_reader_does_not_read_the_records_of_all_others(local):
     assert calls(local, "acquire", "-s", "--for", "10m", "n") < among_many + 4 * MANY
 
 
-@pytest.mark.deep
 def test_one_more_slot_holder_glances_once_at_each_reservation(local):
     def cost():  # a guess at a free slot may miss
         return min(calls(local, "acquire", "--slots", "10000", "--for", "10m", "n") for _ in range(4))

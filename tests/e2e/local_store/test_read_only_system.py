@@ -8,8 +8,8 @@ import pathlib
 import pytest
 from support.hosts import become
 from support.mounts import after_mounts
-from support.runner import NOBODY
-from test_cross_user_locks import end, gets, shell
+from support.runner import NOBODY, let_go
+from support.users import gets, shell
 
 UNIT = pathlib.Path(__file__).parents[3] / "packaging/examples/klock-hardened.service"
 COMMON = "/run/lock/klock.all"
@@ -37,7 +37,7 @@ def test_a_service_and_its_user_outside_exclude_each_other(host, user, uid):
     shell(host.root, f"install -d -m 1777 {COMMON}")
     holder = outside.hold("n")
     assert not gets(inside)
-    end(holder)
+    let_go(holder)
     holder = inside.hold("n")
     assert not gets(outside)
     assert outside.run("force-release", "--yes", "n").status == 0
@@ -73,7 +73,7 @@ def test_the_hardened_unit(host):
     name = words[-2]
     holder = host.nobody.hold(name)
     assert inside.run(*words, "true").status == int(setting("SuccessExitStatus"))
-    end(holder)
+    let_go(holder)
     for printed in "ran\n", "":
         done = inside.run("run", "--once", "today", *words[1:], "echo", "ran")
         assert (done.status, done.out, done.err) == (0, printed, "")

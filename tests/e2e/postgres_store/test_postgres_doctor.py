@@ -5,8 +5,8 @@ import signal
 import subprocess
 
 import pytest
+from support.doctor import examine, severities
 from support.proc import wait_until
-from test_doctor import examine, severities
 
 # The checks of time depend on how busy the machine is.
 PATIENT = ("--ttl", "10m")

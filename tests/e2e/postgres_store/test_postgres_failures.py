@@ -331,7 +331,6 @@ def test_waiters_leave_the_job_a_session_of_the_pool(postgres, on_postgres, make
     assert [(run.wait(), run.err) for run in (holder, *waiters)] == [(0, "")] * 3
 
 
-@pytest.mark.deep
 def test_a_holder_gets_through_a_slow_login(make_postgres, make_klock):
     server = make_postgres()
     holder = make_klock(server.url).hold("n", "--ttl", "2m")
@@ -341,7 +340,6 @@ def test_a_holder_gets_through_a_slow_login(make_postgres, make_klock):
     wait_until(lambda: "renewed again" in holder.err, 40, "the holder is back")
 
 
-@pytest.mark.deep
 def test_a_holder_leaves_a_former_primary_as_a_new_run_would(make_postgres, make_standby, make_klock):
     primary = make_postgres()
     standby = make_standby(primary)

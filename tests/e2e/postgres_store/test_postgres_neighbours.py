@@ -175,7 +175,6 @@ def test_no_renewal_loses_among_a_hundred_readers_and_a_hundred_waiters(make_pos
     assert json.loads(klock.run("stats", "--json").out)[0]["expired"] == 0
 
 
-@pytest.mark.deep
 def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres):
     olds = []
 
@@ -197,7 +196,7 @@ def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres)
         return len(runs) % 20 == 0 and postgres.psql("SELECT count(*) < 10500 FROM klock.events") == "t"
 
     wait_until(is_tidy, timeout=200, what="the log is cut", pause=0)
-    left = "SELECT lock FROM klock.marks UNION SELECT lock FROM klock.newest UNION SELECT lock FROM klock.entries"
+    left = "SELECT lock FROM klock.marks WHERE lock <> '%jobs:klock:' UNION SELECT lock FROM klock.newest UNION SELECT lock FROM klock.entries"
     assert set(olds + runs) == {0} and postgres.psql(left, "SELECT lock FROM klock.locks WHERE lock = 'klock:old'") == ""
     counted = {group["group"]: group for group in json.loads(on_postgres.run("stats", "--json").out)}
     assert (counted["old"]["acquired"], counted["new"]["succeeded"], counted["abandoned"]["expired"]) == (11000 + len(olds), len(runs), 1)

@@ -160,7 +160,7 @@ def test_the_tables_have_no_token(on_postgres, postgres):
 
 
 def test_a_hold_does_not_come_back_from_a_backup(on_postgres, postgres):
-    holder = on_postgres.hold("n", "--ttl", "2s")
+    holder = on_postgres.hold("n", "--ttl", f"{3 * SLOW}s")
     backup = dump(postgres)
     on_postgres.end_all()
     assert holder.status == 143

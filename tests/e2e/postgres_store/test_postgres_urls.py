@@ -88,31 +88,6 @@ def test_a_full_server_is_not_unavailable(server, make_klock):
     assert (done.status, done.out) == (69, "") and "too many connections" in done.err
 
 
-@pytest.mark.parametrize("variable", ["PGDATABASE", "PGSERVICE"])
-@pytest.mark.parametrize("database, warns", [("", True), ("app", False)])
-def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock, database, warns, variable):
-    done = make_klock(server.url_of(database=database)).run("run", "n", "true", env={variable: "other"})
-    assert (done.status, f"does not read {variable}" in done.err, bool(done.err)) == (0, warns, warns)
-
-
-@pytest.mark.parametrize("more, warns", [("", True), ("&dbname=app", False), ("&user=app", False)])
-def test_a_database_that_only_the_variable_of_the_user_names_gets_a_warning(make_klock, more, warns):
-    done = make_klock(f"postgres:///?host=/nowhere{more}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGUSER": "other"})
-    assert (done.status, "does not read PGUSER" in done.err) == (69, warns)
-
-
-@pytest.mark.parametrize("port, warns", [("", True), ("&port=5432", False)])
-def test_a_port_that_only_a_variable_names_gets_a_warning(make_klock, port, warns):
-    done = make_klock(f"postgres:///app?host=/nowhere{port}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGPORT": "5433"})
-    assert (done.status, "does not read PGPORT" in done.err) == (69, warns)
-
-
-@pytest.mark.parametrize("host, warns", [("", True), ("&host=/nowhere", False)])
-def test_a_host_that_only_a_variable_names_gets_a_warning(make_klock, host, warns):
-    done = make_klock(f"postgres:///app?port=1{host}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGHOST": "db.invalid"})
-    assert (done.status, "does not read PGHOST" in done.err) == (69, warns)
-
-
 def test_a_pooler_that_keeps_the_login_waiting_is_not_unavailable(server, make_pgbouncer, make_klock):
     server.psql("CREATE ROLE pooled LOGIN CONNECTION LIMIT 0")
     pooler = make_pgbouncer(server, {"server_login_retry": 100}, {"pooled": "pw"})

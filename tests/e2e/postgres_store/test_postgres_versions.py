@@ -2,7 +2,7 @@
 """Each of klock's statements once, after a login with SCRAM over TLS. `tests/run deep` repeats this file with the oldest and
 the newest PostgreSQL."""
 from support.certificates import Authority
-from test_doctor import examine, severities
+from support.doctor import examine, severities
 
 
 def test_every_kind_of_request(make_postgres, make_klock, tmp_path):

@@ -180,7 +180,6 @@ def test_the_login(make_klock, tmp_path):
         made.end()
 
 
-@pytest.mark.deep
 def test_a_user_with_few_rights(make_klock, tmp_path):
     made = Cluster(tmp_path)
     try:
@@ -219,7 +218,6 @@ def test_the_doctor(calm, common_site):
         client.config_set("maxmemory", "0")
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_acquire_follows_a_failover(store, site, how):
     old = site.master_of("klock:n")
@@ -228,7 +226,6 @@ def test_acquire_follows_a_failover(store, site, how):
     assert done.status == 0 and site.master_of("klock:n", but=old)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_a_hold_follows_a_failover(store, site, how):
     old = site.master_of("klock:n")
@@ -244,7 +241,7 @@ def test_a_hold_follows_a_failover(store, site, how):
     assert holder.wait(60) == 143 and store.is_free("n")
 
 
-@pytest.mark.parametrize("how", ["kill", pytest.param("freeze", marks=pytest.mark.deep)])
+@pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_waiters_follow_a_failover(store, site, how):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--ttl", "30s", command=UNTIL_GO)
@@ -261,7 +258,6 @@ def test_waiters_follow_a_failover(store, site, how):
         assert order.read() == "0\n1\n"
 
 
-@pytest.mark.deep
 def test_a_planned_failover(store, site):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--ttl", "10s", command=UNTIL_GO)
@@ -274,7 +270,6 @@ def test_a_planned_failover(store, site):
     assert holder.wait() == 0 and waiter.wait(30) == 0
 
 
-@pytest.mark.deep
 def test_a_release_follows_a_failover(store, site):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--once", "k", "--ttl", "60s", command=UNTIL_GO)
@@ -285,7 +280,6 @@ def test_a_release_follows_a_failover(store, site):
     assert store.is_free("n") and store.run("once", "show", "n", "k").status == 0
 
 
-@pytest.mark.deep
 def test_a_slot_moves_while_its_lock_is_held_and_waited_for(store, site):
     source, slot = site.master_of("klock:n"), slot_of("klock:n")
     target = next(server for server in site.servers[:3] if server is not source)
@@ -303,7 +297,6 @@ def test_a_slot_moves_while_its_lock_is_held_and_waited_for(store, site):
         assert order.read() == "0\n1\n2\n"
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("where", ["source", "target"])
 def test_a_slot_is_half_moved_for_longer_than_the_lease(store, site, where):
     """Its keys lie on two servers, so that no script over all of them runs."""
@@ -338,7 +331,6 @@ def test_a_shell_checks_while_its_slot_is_about_to_be_moved(store, site):
     site.end_move(slot, source, target)
 
 
-@pytest.mark.deep
 def test_the_log_is_half_moved(store, site):
     logs, slot = site.master_of("{klock:}:events"), slot_of("{klock:}:events")
     target = next(server for server in site.servers[:3] if server is not logs)
@@ -370,7 +362,6 @@ def test_moved_back_and_forth(store, site):
     assert contenders.overlaps() == 0
 
 
-@pytest.mark.deep
 def test_a_part_without_a_majority(store, site):
     """Two masters of three and their replicas are down: nobody may say who has the slot."""
     keep = site.master_of("klock:n")
@@ -386,7 +377,6 @@ def test_a_part_without_a_majority(store, site):
     assert not os.path.exists(os.path.join(store.directory, "ran"))
 
 
-@pytest.mark.deep
 def test_the_log_is_away(store, site):
     """Its server is another than the lock's: no lock fails because of it, and what happened is told later."""
     logs = site.master_of("{klock:}:events")
@@ -401,7 +391,6 @@ def test_the_log_is_away(store, site):
     wait_until(lambda: any(event["event"] == "released" for event in events(store, name)), timeout=30, what="it is noted")
 
 
-@pytest.mark.deep
 def test_a_hold_that_the_new_master_never_knew(store, site):
     """Acknowledged writes were lost: the older holder is stopped, the fences differ and grow, and the log says so."""
     first = store.hold("n", "--ttl", "60s", command="echo $KLOCK_FENCE; exec sleep 100")
@@ -422,7 +411,6 @@ def test_a_hold_that_the_new_master_never_knew(store, site):
     assert told[-1] == "lost"
 
 
-@pytest.mark.deep
 def test_contenders_while_masters_are_killed(store, site):
     """No two at once, but where the new master had lost the hold: then the older one is stopped."""
     with Contenders(store) as contenders:

@@ -109,7 +109,6 @@ def works(klock):
     assert "all that locks need" in klock.run("doctor", *patient, timeout=30).out
 
 
-@pytest.mark.deep
 def test_sentinels_with_slow_names(slow_names, tmp_path):
     site = Sentinels(tmp_path)
     try:
@@ -120,7 +119,6 @@ def test_sentinels_with_slow_names(slow_names, tmp_path):
         site.end()
 
 
-@pytest.mark.deep
 def test_a_cluster_with_slow_names(slow_names, tmp_path):
     site = Cluster(tmp_path, replicas=False,
                    options=("--cluster-announce-hostname", "owner.test", "--cluster-preferred-endpoint-type", "hostname"))

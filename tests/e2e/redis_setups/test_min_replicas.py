@@ -4,10 +4,11 @@ import contextlib
 import socket
 
 import pytest
+from support.doctor import examine
 from support.proc import wait_until
+from support.rights import KEYS, rights
+from support.runner import SHORT_LEASE
 from support.servers import FalseServer, Proxy, commands
-from test_doctor import examine
-from test_acl_rights import KEYS, rights
 
 
 def master(version, good):
@@ -67,7 +68,7 @@ def test_a_server_that_lets_scripts_write(make_klock, redis, client, login):
     with OldServer(redis) as server:
         klock = make_klock(f"redis://{login}127.0.0.1:{server.port}")
         assert klock.run("run", "-n", "n", "--", "true").status == 0
-        holder = klock.hold("held", "--ttl", "3s")
+        holder = klock.hold("held", *SHORT_LEASE)
         server.lacks_replicas = True
         for options in ((), ("-n",), ("-s",)):
             done = klock.run("run", "--ttl", "1h", *options, "n", "--", "echo", "ran")

@@ -37,7 +37,7 @@ def log_of(store, name="n"):
 
 
 def fence_of(store, *options):
-    done = store.run("run", "--ttl", "3s", *options, "n", "--", "sh", "-c", "echo $KLOCK_FENCE", timeout=30)
+    done = store.run("run", "--ttl", f"{3 * SLOW}s", *options, "n", "--", "sh", "-c", "echo $KLOCK_FENCE", timeout=30)
     assert done.status == 0, done.err
     return int(done.out)
 
@@ -91,13 +91,13 @@ def test_two_of_five_are_down(store, site):
     for server in site.servers[:2]:
         server.kill()
     assert store.run("run", "n", "--", "true").status == 0
-    holder = store.hold("n", "--ttl", "3s")
+    holder = store.hold("n", "--ttl", f"{3 * SLOW}s")
     state = store.state("n")
     assert state["servers"] == {"configured": 5, "answered": 3} and state["holders"][0]["servers"] == 3
     assert "3 of 5 servers answer" in store.run("status", "n").out
     assert "WARNING  majority" in store.run("doctor").out
     assert store.run("run", "-n", "n", "--", "true").status == 75
-    assert holds_for(lambda: holder.status is None, 4), "the lease was renewed"
+    assert holds_for(lambda: holder.status is None, 3.5 * SLOW), "the lease was renewed"
     holder.send(signal.SIGTERM)
     assert holder.wait() == 143
 
@@ -120,7 +120,7 @@ def test_three_of_five_are_down(store, site):
 
 
 def test_a_majority_goes_while_it_is_held(store, site):
-    holder = store.hold("n", "--ttl", "3s")
+    holder = store.hold("n", "--ttl", f"{3 * SLOW}s")
     command = holder.command
     for server in site.servers[:3]:
         server.kill()
@@ -164,7 +164,6 @@ def test_a_minority_is_given_back_at_once(store, site):
     wait_until(lambda: site.values() == [None] * 5, what="nothing is left")
 
 
-@pytest.mark.deep
 def test_a_waiter_asks_more_rarely_while_the_votes_are_split(store, site):
     for server, rival in zip(site.servers, "abc"):
         server.client().set("klock:n", rival, px=600000)
@@ -183,7 +182,7 @@ def test_a_minority_of_others_does_not_matter(store, site):
 
 
 def test_a_restarted_server_gets_the_hold_again(store, site):
-    holder = store.hold("n", "--ttl", "3s")
+    holder = store.hold("n", "--ttl", f"{3 * SLOW}s")
     wait_until(lambda: all(site.values()), what="the last servers have it too")
     token = site.values()[4]
     site.servers[0].restart()
@@ -191,7 +190,7 @@ def test_a_restarted_server_gets_the_hold_again(store, site):
     wait_until(lambda: site.values() == [token] * 5, what="the renewal adds it again")
     site.servers[1].kill()
     site.servers[2].kill()
-    assert holds_for(lambda: holder.status is None, 4), "the restarted one counts"
+    assert holds_for(lambda: holder.status is None, 3.5 * SLOW), "the restarted one counts"
 
 
 def test_a_majority_that_restarts_empty_has_lost_it(store, site):
@@ -293,7 +292,6 @@ def test_without_scripts_there_is_no_majority(site, make_klock):
     assert store.run("run", "n", "--", "true").status == 0
 
 
-@pytest.mark.deep
 def test_no_overlap_while_servers_come_and_go(store, site):
     with Contenders(store) as contenders:
         for number in (0, 1, 2, 3, 4):
@@ -329,7 +327,6 @@ def test_node_redlock(store, site, first):
     assert waiter.wait(30) == 0 and "unlocked" in other.out
 
 
-@pytest.mark.deep
 def test_a_minority_that_knows_of_a_holder_is_obeyed(store, site):
     """Whoever would rather run without the lock when the store is away does not run beside him."""
     holder = store.hold("n", "--ttl", "30s")

@@ -7,8 +7,9 @@ import pexpect
 import pytest
 from support.clusters import Cluster, slot_of
 from support.proc import SLOW, wait_until
+from support.rights import KEYS, rights
+from support.runner import SHORT_LEASE
 from support.servers import FalseServer
-from test_acl_rights import KEYS, rights
 
 SHOWING = {("status", "n"): 1, ("status",): 1, ("list",): 0, ("watch", "--once"): 0, ("log",): 0, ("stats",): 0,
            ("once", "show", "n", "k"): 1}
@@ -81,7 +82,7 @@ def test_nothing_is_taken_or_confirmed(make_klock, redis, client, demote, block,
 
 def test_a_writable_replica_renews_no_running_hold(on_redis, redis, client, demote):
     client.config_set("replica-read-only", "no")
-    holder = on_redis.hold("n", "--ttl", "3s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     demote(redis)
     assert holder.wait() == 79
 

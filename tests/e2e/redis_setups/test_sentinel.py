@@ -148,7 +148,6 @@ def test_a_server_that_is_no_master_is_not_used(site, make_klock):
         assert "not a master" in done.err and not os.path.exists(os.path.join(klock.directory, "ran"))
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_acquire_follows_a_failover(store, site, how):
     old = site.servers[0]
@@ -157,7 +156,6 @@ def test_acquire_follows_a_failover(store, site, how):
     assert done.status == 0 and site.master() is not old
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_a_hold_follows_a_failover(store, site, how):
     old = site.servers[0]
@@ -172,7 +170,7 @@ def test_a_hold_follows_a_failover(store, site, how):
     assert holder.wait() == 143 and store.is_free("n")
 
 
-@pytest.mark.parametrize("how", ["kill", pytest.param("freeze", marks=pytest.mark.deep)])
+@pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_a_waiter_follows_a_failover(store, site, how):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "30s", command="while ! test -e go; do sleep 0.02; done")
@@ -189,7 +187,6 @@ def test_a_waiter_follows_a_failover(store, site, how):
         assert order.read() == "0\n1\n"
 
 
-@pytest.mark.deep
 def test_a_release_follows_a_failover(store, site):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "60s", command="while ! test -e go; do sleep 0.02; done")
@@ -208,7 +205,6 @@ def fail_over(site):
     return old
 
 
-@pytest.mark.deep
 def test_a_holder_follows_a_planned_failover(store, site):
     """A master that was replaced goes on as one until it learns of it."""
     holder = store.hold("n", "--ttl", "10s")
@@ -229,7 +225,6 @@ def test_a_release_follows_a_planned_failover(store, site):
     assert store.run("once", "show", "n", "k").status == 0
 
 
-@pytest.mark.deep
 def test_a_waiter_of_a_thawed_master_is_not_served_there(store, site):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "30s", command="while ! test -e go; do sleep 0.02; done")
@@ -246,7 +241,6 @@ def test_a_waiter_of_a_thawed_master_is_not_served_there(store, site):
     assert waiter.wait() == 0
 
 
-@pytest.mark.deep
 def test_a_replaced_master_that_comes_back_is_not_asked(store, site):
     old = site.servers[0]
     old.kill()
@@ -300,7 +294,6 @@ def test_no_replicas_on_this_host(on_local, tmp_path):
     assert on_local.run("run", "--wait-replicas", "0", "n", "--", "true").status == 0
 
 
-@pytest.mark.deep
 def test_contenders_through_failovers(store, site):
     """No two at once, but where the new master had lost the hold: then the older one is stopped."""
     with Contenders(store, 10) as contenders:

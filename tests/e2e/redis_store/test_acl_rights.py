@@ -3,22 +3,14 @@
 import contextlib
 import json
 import os
-import pathlib
 import re
 import subprocess
 
 import pytest
 from support import shells
 from support.proc import wait_until
-
-MANUAL = pathlib.Path(__file__).parents[3] / "man" / "klock-stores.7.md"
-KEYS = ["~klock:*", "~{klock:*", "&{klock:*"]
-
-
-def rights(*names):
-    """Those of the blocks of these names in the manual."""
-    blocks = dict(re.findall(r"^```text rights:(\w+)\n((?:\+.*\n)+)```", MANUAL.read_text(), re.M))
-    return [right for name in names for right in blocks[name].split()]
+from support.rights import KEYS, rights, take_part
+from support.runner import SHORT_LEASE
 
 
 @pytest.fixture
@@ -45,21 +37,6 @@ def commands_of(redis, seen):
                 break
             seen.update(re.findall(r'\] "(\w+)"', line.lower()))
         monitor.terminate()
-
-
-def take_part(klock, is_waiting=lambda waiter: True):
-    """All that people who share locks do, on the right way and on others."""
-    holder = klock.hold("n", "--min-hold", "10ms", command="read x; true", stdin=subprocess.PIPE)
-    waiters = [klock.start("run", "-w", "20", *mode, "n", "--", "true") for mode in (["-x"], ["-s"], ["-s"], ["--slots", "2"])]
-    wait_until(lambda: klock.run("run", "-n", "--max-waiters", "9", "n", "--", "true").status == 75)
-    wait_until(lambda: all(map(is_waiting, waiters)), what="all wait")
-    holder.popen.stdin.close()
-    assert holder.wait() == 0, holder.err
-    assert [waiter.wait(30) for waiter in waiters] == [0] * 4
-    assert klock.run("run", "--once", "k", "--also", "m", "n", "--", klock.path, "run", "n", "--", "true").status == 0
-    assert shells.finish(shells.start(klock, 'eval "$(klock acquire n)" && klock check n && klock renew n && '
-                                             'klock release n')) == 0
-    return holder, waiters
 
 
 def test_minimal_rights_find_holds_and_marks_in_an_old_spelling(user):
@@ -190,7 +167,7 @@ def test_each_right_is_needed_without_scripts(user, client, missing):
 
 def test_a_command_without_scripts_dies_with_its_lease(user, on_redis, redis):
     klock = user(*rights("plain"))
-    holder = klock.hold("n", "--ttl", "3s", command="sleep 1000")
+    holder = klock.hold("n", *SHORT_LEASE, command="sleep 1000")
     redis.freeze()
     assert holder.wait(20) == 79
     redis.thaw()
@@ -204,7 +181,7 @@ def test_a_killed_klock_without_scripts_is_released_by_its_guard(user, on_redis)
 
 
 def test_an_administrator_stops_a_run_without_scripts(user, on_redis):
-    holder = user(*rights("plain")).hold("n", "--ttl", "3s")
+    holder = user(*rights("plain")).hold("n", *SHORT_LEASE)
     assert on_redis.run("force-release", "--yes", "n", timeout=30).status == 0
     assert holder.wait() == 79 and "forced the release" in holder.err
 

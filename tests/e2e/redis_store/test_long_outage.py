@@ -4,7 +4,6 @@ import pathlib
 import re
 import time
 
-import pytest
 from support import shells
 from support.proc import holds_for, wait_until
 
@@ -35,9 +34,8 @@ def is_about_to_renew(client):
     return 0 < client.pttl("klock:n") < 111_000
 
 
-@pytest.mark.deep
 def test_the_readme_s_settings_outlast_a_restart_a_crash_and_a_silence(make_klock, make_redis, tmp_path):
-    settings = [line for line in re.findall(r"echo '(.*)' \| sudo tee -a", README.read_text()) if not line.startswith("url")]
+    settings = [line for line in re.findall(r'(?m)^[a-z-]+ = ".*', README.read_text()) if not line.startswith("url")]
     (tmp_path / "klock.toml").write_text("\n".join(settings) + "\n")
     sites = []
     for outage in restart, crash, freeze:

@@ -2,7 +2,7 @@
 """Each version of Redis and Valkey has its own words for rights, and for what goes wrong in a script. `tests/run deep` tries
 all of them."""
 import pytest
-from test_acl_rights import rights, take_part
+from support.rights import rights, take_part
 
 
 def user_of(redis, *granted):

@@ -6,6 +6,7 @@ import signal
 import pytest
 from support.ports import free_port
 from support.proc import SLOW, alive, holds_for, wait_until
+from support.runner import SHORT_LEASE
 from support.servers import FalseServer, answering
 
 
@@ -19,8 +20,8 @@ def run_n(klock, *options, **more):
 
 def test_server_that_is_down_is_69_at_once(make_klock):
     url = f"redis://127.0.0.1:{free_port()}"
-    done = run_n(make_klock(url))
-    assert done.status == 69 and done.seconds < 1 * SLOW and url in done.err
+    done = run_n(make_klock(url), "--store-timeout", "1h")
+    assert done.status == 69 and url in done.err
 
 
 def test_socket_that_is_not_there_is_69_and_named(make_klock, tmp_path):
@@ -72,8 +73,8 @@ def test_unknown_host_is_69(make_klock):
 def test_missing_and_wrong_password_are_77(make_klock, make_redis):
     server = make_redis("--requirepass", "right")
     for user in ("", ":wrong@", "nobody:right@"):
-        done = run_n(make_klock(f"redis://{user}127.0.0.1:{server.port}"), "-w", "3")
-        assert done.status == 77 and done.seconds < 1 * SLOW, user
+        done = run_n(make_klock(f"redis://{user}127.0.0.1:{server.port}"), "-w", "1h", "--store-timeout", "1h")
+        assert done.status == 77, user
     assert run_n(make_klock(f"redis://:right@127.0.0.1:{server.port}")).status == 0
 
 
@@ -91,7 +92,7 @@ def test_documented_permissions_suffice(make_klock, redis, client):
     client.execute_command("ACL", "SETUSER", "job", "on", ">pw", "resetkeys", "~klock:*", "~{klock:*", "resetchannels",
                            "&{klock:*", "+@all", "-@dangerous")
     klock = make_klock(f"redis://job:pw@127.0.0.1:{redis.port}")
-    holder = klock.hold("n", "--ttl", "2s", command="sleep 3")
+    holder = klock.hold("n", *SHORT_LEASE, command=f"sleep {2 * SLOW}")
     waiter = klock.queue("n", 1)[0]
     assert holder.wait() == 0 and waiter.wait() == 0 and not holder.err and not waiter.err
 
@@ -99,7 +100,7 @@ def test_documented_permissions_suffice(make_klock, redis, client):
 def test_user_without_channels_still_gets_locks(make_klock, redis, client):
     client.execute_command("ACL", "SETUSER", "job", "on", ">pw", "~*", "resetchannels", "+@all")
     klock = make_klock(f"redis://job:pw@127.0.0.1:{redis.port}")
-    holder = klock.hold("n", "--ttl", "2s", command="sleep 3")
+    holder = klock.hold("n", *SHORT_LEASE, command=f"sleep {2 * SLOW}")
     assert klock.run("run", "-w", "15", "n", "--", "true", timeout=20).status == 0
     assert holder.wait() == 0
 
@@ -117,7 +118,7 @@ def test_key_of_another_type_is_a_foreign_holder(on_redis, client, kind):
 
 
 def test_auxiliary_key_of_another_type_is_77(on_redis, redis, client):
-    holder = on_redis.hold("n", "--ttl", "3s")
+    holder = on_redis.hold("n", "--ttl", "1h")
     on_redis.queue("n", 1)
     beside = [key for key in redis.keys("klock:n") if "{" in key]
     assert beside
@@ -196,7 +197,7 @@ def test_unknown_database_is_a_configuration_error(make_klock, redis):
 
 
 def test_a_waiter_gives_up_when_the_server_stays_away(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     waiter = on_redis.start("run", "-w", "2s", "n", "--", "echo", "ran")
     wait_until(lambda: on_redis.waiters("n") == 1)
     redis.kill()

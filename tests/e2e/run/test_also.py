@@ -8,6 +8,7 @@ import time
 
 import pytest
 from support.proc import SLOW, alive, guard_of, holds_for, wait_until
+from support.runner import SHORT_LEASE
 
 
 def hold_both(store, *options, command="exec sleep 1000"):
@@ -76,11 +77,12 @@ def test_waits_for_the_second_and_keeps_the_first(store):
     assert waiter.wait() == 0 and waiter.out == "ran\n" and both_are_free(store)
 
 
+@pytest.mark.deep
 def test_first_is_renewed_while_we_wait_for_the_second(on_redis, client):
     blocker = on_redis.hold("b")
-    waiter = on_redis.queue("b", 1, "echo", "ran", options=("--also", "a", "--ttl", "2s"))[0]
+    waiter = on_redis.queue("b", 1, "echo", "ran", options=("--also", "a", *SHORT_LEASE))[0]
     token = client.get("klock:a")
-    assert token and holds_for(lambda: client.get("klock:a") == token, 4)
+    assert token and holds_for(lambda: client.get("klock:a") == token, 2 * SLOW)
     blocker.send(signal.SIGTERM)
     assert waiter.wait() == 0 and waiter.out == "ran\n"
 
@@ -103,9 +105,10 @@ def test_forced_release_of_the_first_while_we_wait_for_the_second_ends_the_run(s
     assert store.is_free("a") and store.waiters("b") == 0
 
 
+@pytest.mark.deep
 def test_first_is_lost_while_we_wait_for_the_second_and_another_one_has_it(on_redis, client):
     blocker = on_redis.hold("b")
-    waiter = on_redis.queue("b", 1, "echo", "ran", options=("--also", "a", "--ttl", "2s"))[0]
+    waiter = on_redis.queue("b", 1, "echo", "ran", options=("--also", "a", *SHORT_LEASE))[0]
     client.set("klock:a", "foreign", px=int(3000 * SLOW))
     wait_until(lambda: on_redis.waiters("b") == 0, what="it gave up its place")
     blocker.send(signal.SIGTERM)
@@ -128,10 +131,9 @@ def test_a_loss_of_the_first_is_noticed_before_the_command_starts(on_redis, clie
 
 def test_limit_holds_over_both(store):
     store.hold("b")
-    before = time.monotonic()
-    waiter = store.start("run", "-w", "1s", "--also", "a", "b", "--", "true")
-    wait_until(lambda: store.waiters("b") == 1, what="waits for b")
-    assert waiter.wait() == 75 and 0.95 < time.monotonic() - before < 1 + 1 * SLOW
+    waiter = store.run("run", "-w", "1s", "--also", "a", "b", "--", "true")
+    assert "waiting" in store.run("log", "b").out
+    assert waiter.status == 75 and 0.95 < waiter.seconds < 1 + 1 * SLOW
 
 
 @pytest.mark.parametrize("name", ["a", "b"])
@@ -147,15 +149,16 @@ def test_forced_release_of_either_stops_the_command(every_store, name):
 @pytest.mark.parametrize("name", ["a", "b"])
 def test_losing_one_is_losing_all(on_redis, client, name, tmp_path):
     report = tmp_path / "outcome"
-    holder = hold_both(on_redis, "--ttl", "3s", "--outcome-file", str(report))
+    holder = hold_both(on_redis, *SHORT_LEASE, "--outcome-file", str(report))
     command = holder.command
     client.delete(f"klock:{name}")
     assert holder.wait() == 79 and not alive(command) and f"klock: {name}: " in holder.err
     assert both_are_free(on_redis) and json.loads(report.read_text())["outcome"] == "lost"
 
 
+@pytest.mark.deep
 def test_both_are_renewed(on_redis, client):
-    holder = hold_both(on_redis, "--ttl", "2s", command="sleep 5")
+    holder = hold_both(on_redis, *SHORT_LEASE, command=f"sleep {2.5 * SLOW}")
     tokens = client.mget("klock:a", "klock:b")
     assert tokens[0] == tokens[1] and tokens[0]
     while client.mget("klock:a", "klock:b") == tokens:
@@ -176,13 +179,15 @@ def test_killed_klock_releases_both_when_the_command_is_dead(every_store, frozen
     wait_until(lambda: both_are_free(every_store), what="released by the guard")
 
 
+@pytest.mark.deep
 def test_frozen_klock_loses_its_command_before_either_key_can_expire(on_redis, client):
-    holder = hold_both(on_redis, "--ttl", "2s", "-k", "0.2", command="trap '' TERM; while :; do sleep 1; done")
+    holder = hold_both(on_redis, *SHORT_LEASE, "-k", "0.2", command="trap '' TERM; while :; do sleep 1; done")
     command = holder.command
     holder.send(signal.SIGSTOP)
     while alive(command):
         held = client.exists("klock:a", "klock:b")
         assert held == 2 or not alive(command), "a key is gone and the command lives"
+        time.sleep(0.001)
     holder.send(signal.SIGCONT)
     assert holder.wait() == 79
 
@@ -219,6 +224,7 @@ def test_also_with_once(store):
         assert store.run("once", "show", other, "k").status == 1
 
 
+@pytest.mark.deep
 def test_twenty_processes_with_random_pairs_never_deadlock_and_never_overlap(store, child, tmp_path):
     chance = random.Random(7)
     names = ["p", "q", "r", "s"]

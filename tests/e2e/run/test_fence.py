@@ -7,7 +7,7 @@ import time
 import pytest
 from support import shells
 from support.proc import wait_until
-from support.runner import lock_files
+from support.runner import SHORT_LEASE, lock_files
 
 
 def fence(store, *options, **more):
@@ -49,13 +49,13 @@ def test_grows_from_a_number_ahead_of_the_clock(on_redis, redis, client):
     assert fence(on_redis) == ahead + 1
 
 
-def test_stays_the_same_during_a_hold(on_redis):
-    holder = on_redis.hold("n", "--ttl", "2s", command="echo $KLOCK_FENCE; sleep 3")
+def test_stays_the_same_during_a_hold(on_redis, client):
+    holder = on_redis.hold("n", *SHORT_LEASE, command="echo $KLOCK_FENCE; exec sleep 1000")
     number = int(wait_until(lambda: holder.out.split()[1:])[0])
-    while holder.status is None:
-        state = on_redis.state("n")
-        assert not state["holders"] or state["holders"][0]["fence"] == number
-    assert holder.status == 0
+    for _ in range(2):
+        end = client.execute_command("PEXPIRETIME", "klock:n")
+        wait_until(lambda: client.execute_command("PEXPIRETIME", "klock:n") > end, what="a renewal")
+        assert on_redis.state("n")["holders"][0]["fence"] == number
 
 
 def test_grows_over_hand_overs(store, sections):
@@ -107,6 +107,7 @@ def test_a_nested_run_keeps_the_fence_of_a_lost_shared_or_further_lock(on_redis,
     assert int(script.out.split()[1]) < others and "gets that hold's fence" in script.err
 
 
+@pytest.mark.deep
 def test_a_nested_run_keeps_the_fence_of_a_hold_that_postgres_has_lost(on_postgres, postgres):
     script = start_caller(on_postgres, "run", "")
     postgres.psql("DROP SCHEMA klock CASCADE")

@@ -4,7 +4,10 @@ import signal
 
 import pytest
 from support.proc import SLOW, holds_for, wait_until
-from test_frozen_waiters import LEASE, MODES, Row, freeze, let_go
+from support.runner import let_go
+from support.waiters import LEASE, MODES, Row, freeze
+
+pytestmark = pytest.mark.deep
 
 
 def reader_gets_in(klock):

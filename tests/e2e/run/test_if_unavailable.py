@@ -86,6 +86,7 @@ def test_wait_goes_on_when_the_store_is_there(store, down, name):
     assert [e["event"] for e in log_of(store, name, down.url)] == ["acquired", "released"]
 
 
+@pytest.mark.deep
 def test_wait_keeps_the_wait_limit(store, name):
     done = store.run("run", "--if-unavailable", "wait", "-w", f"{SLOW}s", name, "--", "touch", "ran")
     assert done.status == 69 and SLOW <= done.seconds < 2.5 * SLOW
@@ -243,6 +244,7 @@ def suppressed(call, *words):
         return str(error)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("status", [75, 0])
 def test_a_store_that_has_gone_is_not_busy(store, down, name, status):
     """Nobody knows who holds it now."""
@@ -257,6 +259,7 @@ def test_a_store_that_has_gone_is_not_busy(store, down, name, status):
     down.start()  # so that the holder can release
 
 
+@pytest.mark.deep
 def test_the_wait_ends_with_what_was_wrong(store, down, name):
     down.start()
     down.client().config_set("maxmemory", "1")
@@ -301,6 +304,7 @@ def test_the_store_comes_back(store, down, name, way):
     assert holder.status is None and not store.is_free(name), "nothing was done to whoever holds it now"
 
 
+@pytest.mark.deep
 def test_whoever_holds_it_meanwhile_is_named(store, down, name):
     down.start()
     holder = store.hold(name, "-m", "meanwhile", "--ttl", "60s")
@@ -313,6 +317,7 @@ def test_whoever_holds_it_meanwhile_is_named(store, down, name):
     assert f"pid {holder.pid}" in back["reason"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("way", WAYS)
 def test_what_a_silent_store_was_asked_for_is_given_back(store, down, name, way):
     """The request is in its socket: it is executed once the server goes on."""
@@ -339,6 +344,7 @@ def test_several_locks(store, name, way):
     assert kinds(store).count("acquired") == (2 if way == "local" else 0)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("way", WAYS)
 def test_a_killed_klock_leaves_nothing(store, name, way):
     run = store.hold(name, "--if-unavailable", way, command="trap '' TERM; while :; do sleep 0.05; done")
@@ -450,12 +456,12 @@ def test_the_fallback_of_a_descriptor_does_not_count_for_a_line_without_one(make
     wait_until(lambda: not shells.keepers(klock), what="the keeper has ended")
 
 
-def test_a_job_after_the_outage_warns_of_the_job_that_has_fallen_back(store, down, name):
+def test_a_job_after_the_outage_runs_beside_the_job_that_has_fallen_back(store, down, name):
     line = ["run", "--if-unavailable", "local", name]
     first = store.start(*line, "-c", f"echo up; {UNTIL_LET}")
     wait_until(lambda: first.out, what="the first job runs")
     down.start()
     second = store.run(*line, "true")
-    assert second.status == 0 and f"pid {first.pid}" in second.err and "only the lock of this host" in second.err
+    assert (second.status, second.err, first.status) == (0, "", None)
     store.let("go")
     assert (first.wait(), store.run(*line, "true").err) == (0, "")

@@ -124,7 +124,7 @@ def test_a_run_that_starts_after_the_end_of_its_caller_warns_of_the_other_lock(o
 
 @pytest.mark.parametrize("options", ["--url $R", "--prefix p:"])
 @pytest.mark.parametrize("names", ["a --also b", "b --also a"])
-def test_a_further_name_that_leads_away_from_the_hold_gets_a_warning(on_local, redis, options, names):
+def test_a_further_name_that_leads_away_from_the_hold_does_not_wait_for_it(on_local, redis, options, names):
     done = shells.run(on_local, f"klock run {options} a -- klock run {names} true", env={"R": redis.url})
-    assert done.status == 0 and done.err.startswith("klock: a: warning: with --also")
+    assert (done.status, done.err) == (0, "")
     says(on_local, f"klock run {options} a -- klock run {options} {names} true", R=redis.url)

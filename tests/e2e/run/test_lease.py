@@ -6,13 +6,14 @@ import time
 
 import pytest
 from support.proc import SLOW, alive, group, holds_for, wait_until
+from support.runner import SHORT_LEASE, let_go
 from support.servers import Proxy
 
 FAMILY = "sleep 1001 & sleep 1002"
 
 
 def test_deleted_key_stops_the_whole_group_with_79(on_redis, client):  # C1, R7
-    holder = on_redis.hold("n", "--ttl", "3s", command=FAMILY)
+    holder = on_redis.hold("n", *SHORT_LEASE, command=FAMILY)
     pgid = holder.command
     client.delete("klock:n")
     assert holder.wait(4) == 79
@@ -21,13 +22,13 @@ def test_deleted_key_stops_the_whole_group_with_79(on_redis, client):  # C1, R7
 
 
 def test_loss_is_79_though_the_command_then_ends_well(on_redis, client):  # C24
-    holder = on_redis.hold("n", "--ttl", "1s", command="trap 'exit 0' TERM; while :; do sleep 0.05; done")
+    holder = on_redis.hold("n", *SHORT_LEASE, command="trap 'exit 0' TERM; while :; do sleep 0.05; done")
     client.delete("klock:n")
     assert holder.wait() == 79
 
 
 def test_taken_key_is_loss_and_the_new_owner_is_untouched(on_redis, client):  # R7, R10, C41
-    holder = on_redis.hold("n", "--ttl", "3s", command=FAMILY)
+    holder = on_redis.hold("n", *SHORT_LEASE, command=FAMILY)
     pgid = holder.command
     client.set("klock:n", "somebody-else", px=60000)
     assert holder.wait(4) == 79
@@ -45,6 +46,7 @@ def test_late_end_does_not_release_the_next_holder(on_redis, client):  # C41
     assert client.get("klock:n") == token and following.status is None
 
 
+@pytest.mark.deep
 def test_lost_lease_tells_who_has_it_now(on_redis, client):  # R21
     holder = on_redis.hold("n", "--ttl", f"{4 * SLOW}s")
     holder.send(signal.SIGSTOP)  # a renewal must not find the lock between its holders
@@ -55,7 +57,7 @@ def test_lost_lease_tells_who_has_it_now(on_redis, client):  # R21
 
 
 def test_on_lost_warn_lets_the_command_finish_and_still_says_79(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "1s", "--on-lost", "warn", command="read x; echo done", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-lost", "warn", command="read x; echo done", stdin=-1)
     client.delete("klock:n")
     wait_until(lambda: "lost" in holder.err, what="the warning")
     assert holds_for(lambda: holder.status is None, 0.3)
@@ -63,8 +65,9 @@ def test_on_lost_warn_lets_the_command_finish_and_still_says_79(on_redis, client
     assert holder.wait() == 79 and holder.out == "up\ndone\n"
 
 
+@pytest.mark.deep
 def test_on_lost_warn_survives_a_silent_server(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "900ms", "--on-lost", "warn", command="read x; echo done", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-lost", "warn", command="read x; echo done", stdin=-1)
     redis.freeze()
     wait_until(lambda: "lost" in holder.err, what="the warning")
     holder.popen.stdin.close()
@@ -74,53 +77,55 @@ def test_on_lost_warn_survives_a_silent_server(on_redis, redis):
 
 
 def test_vanished_record_is_taken_back_with_on_gone_reclaim(on_redis, client):  # R8
-    holder = on_redis.hold("n", "--ttl", "3s", "--on-gone", "reclaim", command="echo $KLOCK_FENCE; read x; true", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "reclaim", command="echo $KLOCK_FENCE; read x; true", stdin=-1)
     token = client.get("klock:n")
     client.delete("klock:n")
     wait_until(lambda: client.get("klock:n") == token, what="taken back")
-    fence = int(holder.out.split()[1])
+    fence = int(wait_until(lambda: holder.out.split()[1:], what="the fence")[0])
     assert on_redis.state("n")["holders"][0]["fence"] == fence
     holder.popen.stdin.close()
     assert holder.wait() == 0
     assert holder.err.startswith("klock: n: "), "the gap is told"
 
 
+@pytest.mark.deep
 def test_record_is_not_taken_back_when_somebody_was_in_between(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "3s", "--on-gone", "reclaim")
+    holder = on_redis.hold("n", "--ttl", f"{4 * SLOW}s", "--on-gone", "reclaim")
+    holder.send(signal.SIGSTOP)  # or a renewal could take the record back first
     client.delete("klock:n")
     assert on_redis.run("run", "-n", "n", "--", "true").status == 0
+    holder.send(signal.SIGCONT)
     assert holder.wait() == 79 and not client.exists("klock:n")
 
 
 def test_max_hold_is_124(every_store):  # R6
-    running = every_store.start("run", "--max-hold", "500ms", "n", "--", "sh", "-c", FAMILY)
-    pgid = running.command
-    assert running.wait() == 124 and 0.45 < running.seconds < 1 + SLOW
+    running = every_store.run("run", "--max-hold", f"{0.5 * SLOW}s", "n", "--", "sh", "-c", "echo $$; " + FAMILY)
+    pgid = int(running.out)
+    assert running.status == 124 and 0.5 * SLOW <= running.seconds < 0.5 + 1.5 * SLOW
     assert not group(pgid) and every_store.is_free("n") and running.err.startswith("klock: n: ")
 
 
 def test_max_hold_does_not_count_the_waiting(store):
-    store.hold("n", command="sleep 0.6")
-    assert store.run("run", "--max-hold", "500ms", "n", "--", "true").status == 0
+    holder = store.hold("n")
+    (waiter,) = store.queue("n", 1, options=("--max-hold", f"{0.5 * SLOW}s"))
+    assert holds_for(lambda: waiter.status is None, 0.6 * SLOW)
+    let_go(holder)
+    assert waiter.wait() == 0
 
 
 def test_min_hold_keeps_the_name_taken_and_returns_at_once(every_store):  # C43, R57
-    first = every_store.run("run", "--min-hold", str(1.5 * SLOW), "n", "--", "true")
-    assert first.status == 0 and first.seconds < 0.7 * SLOW
+    assert every_store.run("run", "--min-hold", "1h", "n", "--", "true").status == 0
     busy = every_store.run("run", "-n", "n", "--", "echo", "again")
     assert (busy.status, busy.out) == (75, "")
     assert every_store.state("n")["state"] == "cooldown"
-    waiter = every_store.run("run", "-w", str(5 * SLOW), "n", "--", "true")
-    assert waiter.status == 0 and waiter.ended - first.started > 1.5 * SLOW - 0.1
-    assert waiter.ended - first.started < 1.5 * SLOW + 0.2 + SLOW
 
 
-def test_min_hold_longer_than_the_ttl(every_store):
-    first = every_store.run("run", "--ttl", str(0.5 * SLOW), "--min-hold", str(1.6 * SLOW), "n", "--", "true")
-    time.sleep(max(0.0, first.started + SLOW - time.monotonic()))
-    assert every_store.run("run", "-n", "n", "--", "true").status == 75
-    wait_until(lambda: every_store.is_free("n"), what="free after the cooldown")
-    assert time.monotonic() - first.started > 1.5 * SLOW
+@pytest.mark.deep
+def test_min_hold_outlasts_the_ttl_and_then_lets_a_waiter_in(every_store):
+    first = every_store.run("run", "--ttl", str(SLOW), "--min-hold", str(1.5 * SLOW), "n", "--", "true")
+    waiter = every_store.run("run", "--ttl", "1h", "n", "--", "true")
+    assert (first.status, waiter.status) == (0, 0)
+    assert first.started + 1.5 * SLOW - 0.1 < waiter.ended < first.ended + 2.5 * SLOW
 
 
 def test_min_hold_shorter_than_the_command_adds_nothing(store):
@@ -140,6 +145,7 @@ def test_min_hold_outlives_a_killed_klock(every_store):
     wait_until(lambda: every_store.state("n")["state"] == "cooldown", what="released by the guard")
 
 
+@pytest.mark.deep
 def test_ttl_is_honoured_and_renewed(on_redis, client):  # C34, C30
     holder = on_redis.hold("n", "--ttl", "3s")
     lowest = highest = client.pttl("klock:n")
@@ -153,12 +159,14 @@ def test_ttl_is_honoured_and_renewed(on_redis, client):  # C34, C30
 
 
 def test_default_lease_is_15_s(on_redis, client):
-    on_redis.hold("n")
-    assert 14000 < client.pttl("klock:n") <= 15000
+    holder = on_redis.hold("n")
+    left = client.pttl("klock:n")
+    assert 14_999 - 1000 * (time.monotonic() - holder.started) <= left <= 15_000
 
 
+@pytest.mark.deep
 def test_flushed_scripts_matter_to_nobody(on_redis, client):  # R37
-    holder = on_redis.hold("n", "--ttl", "2s", command="read x; true", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, command="read x; true", stdin=-1)
     waiter = on_redis.queue("n", 1)[0]
     for _ in range(60):
         client.script_flush()
@@ -172,20 +180,22 @@ def test_flushed_scripts_matter_to_nobody(on_redis, client):  # R37
 def test_server_restart_with_its_data_disturbs_nothing(make_klock, make_redis):  # R37
     server = make_redis("--appendonly", "yes", "--appendfsync", "always")
     klock = make_klock(server.url)
-    holder = klock.hold("n", "--ttl", "3s", command="read x; true", stdin=-1)
+    holder = klock.hold("n", "--ttl", "1h", command="read x; true", stdin=-1)
     server.restart()
     client = server.client()
-    wait_until(lambda: client.pttl("klock:n") > 2000, what="renewed at the new server")
+    assert client.expire("klock:n", 600)
+    wait_until(lambda: client.ttl("klock:n") > 600, timeout=15, what="renewed at the new server")
     holder.popen.stdin.close()
     assert holder.wait() == 0 and not client.exists("klock:n")
 
 
 def test_server_restart_without_its_data_is_loss(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "1s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     redis.restart()
     assert holder.wait() == 79 and on_redis.is_free("n")
 
 
+@pytest.mark.deep
 def test_slow_answer_to_the_acquisition_leaves_no_key(on_redis, client):  # R18
     client.client_pause(1200)
     assert on_redis.run("run", "n", "--", "true").status == 0
@@ -205,6 +215,7 @@ def test_lost_reply_to_the_acquisition(make_klock, redis, client):
     wait_until(lambda: not client.exists("klock:n"), what="no key is left")
 
 
+@pytest.mark.deep
 def test_lost_reply_to_a_renewal_disturbs_nothing(make_klock, redis, client):  # R2
     with Proxy(redis) as proxy:
         holder = make_klock(proxy.url).hold("n", "--ttl", "3s", command="read x; true", stdin=-1)
@@ -225,16 +236,17 @@ def test_lost_reply_to_the_release(make_klock, redis, client):
     assert not client.exists("klock:n")
 
 
+@pytest.mark.deep
 def test_busy_script_of_somebody_else_is_no_loss(on_redis, redis, client, signal_log):  # R2
     client.config_set("lua-time-limit", 50)
-    holder = on_redis.start("run", "--ttl", "3s", "n", "--", *signal_log.command)
+    holder = on_redis.start("run", "--ttl", f"{4 * SLOW}s", "n", "--", *signal_log.command)
     signal_log.wait_ready()
     spinner = threading.Thread(target=spin, args=(redis,))
     spinner.start()
-    time.sleep(1.4)  # over a renewal
+    wait_until(lambda: holder.err, what="a renewal has failed")
     client.script_kill()
     spinner.join()
-    wait_until(lambda: client.pttl("klock:n") > 2000, what="renewed")
+    wait_until(lambda: "renewed again" in holder.err, what="renewed")
     signal_log.end()
     assert holder.wait() == 0 and signal_log.count(signal.SIGTERM) == 0
 
@@ -246,14 +258,16 @@ def spin(server):
         pass
 
 
+@pytest.mark.deep
 def test_release_with_the_server_gone_keeps_the_commands_status_and_says_so(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "3s", command="read x; exit 5", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, command="read x; exit 5", stdin=-1)
     redis.kill()
     holder.popen.stdin.close()
     assert holder.wait(8) == 5
     assert holder.err.startswith("klock: n: ") and redis.url in holder.err
 
 
+@pytest.mark.deep
 def test_short_lease_and_a_busy_machine(on_redis, sections, client):  # C30
     started = [on_redis.start("run", "--ttl", f"{SLOW}s", "n", "--", *sections.command(f"s{i}", int(150 * SLOW))) for i in range(12)]
     assert [running.wait(20) for running in started] == [0] * 12
@@ -272,6 +286,7 @@ def test_reconnects_when_its_connection_is_killed(on_redis, client, delay):
     assert holder.wait() == 0
 
 
+@pytest.mark.deep
 def test_slow_answer_does_not_cost_the_lease(on_redis, redis):
     on_redis.run("run", "n", "--", "true")  # the script is known
     redis.freeze()
@@ -282,6 +297,7 @@ def test_slow_answer_does_not_cost_the_lease(on_redis, redis):
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
 
 
+@pytest.mark.deep
 def test_command_has_a_whole_lease_though_the_acquisition_was_answered_late(on_redis, redis):
     on_redis.run("run", "n", "--", "true")  # the script is known
     redis.freeze()

@@ -96,6 +96,7 @@ def test_room_in_the_queue(store):
     assert waiter.wait() == 0 and waiter.out == "mine\n"
 
 
+@pytest.mark.deep
 def test_a_frozen_waiter_does_not_keep_the_queue_full(on_redis):
     words = "run", "--ttl", "10m", "--max-waiters", "1", "-w", "0.1", "n", "true"
     on_redis.hold("n", "--ttl", "10m")

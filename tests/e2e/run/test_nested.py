@@ -8,6 +8,7 @@ import time
 
 import pytest
 from support.proc import SLOW, alive, holds_for, wait_until, wipe_out
+from support.runner import SHORT_LEASE
 
 
 @pytest.fixture(params=["local", "redis"])
@@ -107,21 +108,23 @@ def test_forced_release_ends_both(nested):
 
 def test_lost_lease_ends_both(on_redis, client):
     script = f'"{on_redis.path}" run -k 0.2 n -- sh -c "trap \'\' TERM; echo \\$\\$; while :; do sleep 1; done"; echo status $?'
-    holder = on_redis.start("run", "--ttl", "3s", "-k", "0.5", "n", "--", "sh", "-c", script)
+    holder = on_redis.start("run", *SHORT_LEASE, "-k", "0.5", "n", "--", "sh", "-c", script)
     inner = int(wait_until(lambda: holder.out.split(), what="the inner command runs")[0])
     client.delete("klock:n")
     assert holder.wait() == 79
     wait_until(lambda: not alive(inner), what="the inner command is dead")
 
 
+@pytest.mark.deep
 def test_inner_command_dies_before_the_lease_of_a_frozen_ancestor_ends(on_redis, client):
     script = f'"{on_redis.path}" run n -- sh -c "trap \'\' TERM; echo \\$\\$; while :; do sleep 1; done"'
-    holder = on_redis.start("run", "--ttl", "2s", "n", "--", "sh", "-c", script)
+    holder = on_redis.start("run", *SHORT_LEASE, "n", "--", "sh", "-c", script)
     inner = int(wait_until(lambda: holder.out.split(), what="the inner command runs")[0])
     holder.send(signal.SIGSTOP)
     while alive(inner):
         gone = not client.exists("klock:n")
         assert not gone or not alive(inner), "the key is gone and the inner command lives"
+        time.sleep(0.001)
     holder.send(signal.SIGCONT)
     assert holder.wait() == 79
 
@@ -265,6 +268,7 @@ def test_what_a_joined_run_starts_still_joins_after_the_outer_run_has_ended(nest
     wait_until(lambda: store.is_free("n"))
 
 
+@pytest.mark.deep
 def test_inner_run_with_another_ttl_lives_on_the_ancestors_renewals(on_redis):
     for outer, inner in (("1s", "15s"), ("15s", "1s")):
         before = time.monotonic()
@@ -327,6 +331,7 @@ def test_killed_outer_run_leaves_its_hold_to_one_in_the_background(on_local):
     wait_until(lambda: store.is_free("n"), what="the last one has released")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
 def test_the_command_of_an_inner_run_does_not_outlive_the_outer_lease(on_redis, how):
     inner = f"{on_redis.path} run --ttl 5m -k 1m other -c 'trap \"\" TERM; echo $$; exec sleep 1000'; :"

@@ -8,6 +8,7 @@ import stat
 
 import pytest
 from support.proc import SLOW, wait_until
+from support.runner import SHORT_LEASE
 from support.sizes import sizes
 
 
@@ -64,7 +65,7 @@ def test_a_killed_klock_has_not_completed_it(store):
 
 
 def test_a_lost_lease_has_not_completed_it(on_redis, client):
-    holder = on_redis.hold("n", "--once", "today", "--ttl", "3s", command="trap 'exit 0' TERM; sleep 1000 & wait")
+    holder = on_redis.hold("n", "--once", "today", *SHORT_LEASE, command="trap 'exit 0' TERM; sleep 1000 & wait")
     client.delete("klock:n")
     assert holder.wait() == 79
     assert run_once(on_redis).out == "ran\n"
@@ -87,6 +88,7 @@ def test_the_next_waiter_does_what_the_first_one_failed_to_do(store):
     assert sorted((waiter.wait(), waiter.out) for waiter in waiters) == [(0, ""), (0, ""), (0, "ran\n")]
 
 
+@pytest.mark.deep
 @sizes("rounds", 20, 500)
 def test_exactly_one_of_twenty_that_start_at_once_runs(store, child, tmp_path, rounds):  # R59
     log = str(tmp_path / "round%r")
@@ -96,10 +98,12 @@ def test_exactly_one_of_twenty_that_start_at_once_runs(store, child, tmp_path, r
     assert [(tmp_path / f"round{i}").read_text() for i in range(rounds)] == ["x\n"] * rounds
 
 
-def test_marker_expires(store):
+def test_marker_expires(store, local_directory):
     run_once(store, "--once-ttl", f"{SLOW}s")
     assert run_once(store).out == ""
     wait_until(lambda: store.run("once", "show", "n", "today").status == 1, what="the mark has expired")
+    assert run_once(store, key="other").out == "ran\n" and store.run("once", "clear", "n", "other").status == 0
+    assert not [name for name in os.listdir(local_directory) if "today" in name]
     assert run_once(store).out == "ran\n"
 
 
@@ -131,8 +135,9 @@ def test_once_show_escapes_what_others_wrote(store):
     assert "\x1b" not in store.run("once", "show", "--json", "n", "today").out
 
 
+@pytest.mark.deep
 def test_an_unconfirmed_release_says_that_the_mark_may_be_missing(on_redis, redis):
-    holder = on_redis.hold("n", "--once", "today", "--ttl", "2s", command="cat > /dev/null", stdin=-1)
+    holder = on_redis.hold("n", "--once", "today", *SHORT_LEASE, command="cat > /dev/null", stdin=-1)
     redis.kill()
     holder.popen.stdin.close()
     assert holder.wait() == 0
@@ -142,13 +147,6 @@ def test_an_unconfirmed_release_says_that_the_mark_may_be_missing(on_redis, redi
 def test_once_needs_no_lock_to_look(store):
     store.hold("n", "--once", "today")
     assert store.run("once", "show", "n", "today").status == 1
-
-
-def test_no_file_is_left_for_a_mark_that_has_expired(on_local, local_directory):
-    run_once(on_local, "--once-ttl", f"{SLOW}s")
-    wait_until(lambda: on_local.run("once", "show", "n", "today").status == 1, what="the mark has expired")
-    assert run_once(on_local, key="other").out == "ran\n" and on_local.run("once", "clear", "n", "other").status == 0
-    assert not [name for name in os.listdir(local_directory) if "today" in name]
 
 
 def modes_of(directory, pattern):

@@ -42,6 +42,7 @@ def test_a_young_hold_is_only_busy(store):
         assert (done.status, done.out, done.err) == (0, "", "")
 
 
+@pytest.mark.deep
 def test_waiters_give_up_when_a_later_holder_becomes_overdue(store):
     first = store.hold("n")
     (hanging,) = store.queue("n", 1, "sleep", "1000")
@@ -52,6 +53,7 @@ def test_waiters_give_up_when_a_later_holder_becomes_overdue(store):
     assert store.state("n")["holders"][0]["held_ms"] >= 2000 * SLOW
 
 
+@pytest.mark.deep
 def test_a_queue_that_moves_is_never_overdue(store):
     first = store.hold("n")
     ahead = store.queue("n", 5, "sleep", f"{0.3 * SLOW}")
@@ -86,6 +88,7 @@ def test_the_oldest_of_several_holders_is_named(store, held, wanted):
     assert done.status == 76 and f"pid {oldest.pid} " in done.err
 
 
+@pytest.mark.deep
 def test_a_reader_is_not_in_the_way_of_a_slot(store):
     store.hold("n", "-s")
     await_age(store, "n", 1000 * SLOW)

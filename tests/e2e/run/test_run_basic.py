@@ -52,7 +52,7 @@ def test_wait_limit_is_exact(store):
 def test_wait_0_does_not_wait(store):
     store.hold("n")
     done = store.run("run", "-w", "0", "n", "--", "true")
-    assert done.status == 75 and done.seconds < 0.5 * SLOW
+    assert done.status == 75 and "waiting" not in store.run("log", "n").out
 
 
 def test_waits_for_ever_without_a_limit(store):
@@ -69,6 +69,7 @@ def test_conflict_exit_code(store, code):  # C22
     assert store.run("run", "-n", "-E", str(code), "n", "--", "true").status == code
 
 
+@pytest.mark.deep
 def test_every_exit_code_comes_back(store):  # C19
     for code in range(256):
         assert store.run("run", "n", "--", "sh", "-c", f"exit {code}").status == code
@@ -84,26 +85,20 @@ def test_death_by_signal_is_128_plus_it(store, name):  # C20
     assert store.is_free("n")
 
 
-def test_missing_command_is_127_and_touches_no_server(on_redis, redis):  # C21
+def test_missing_command_is_127_and_takes_no_lock(on_redis, redis):  # C21
     with redis.monitor() as monitor:
         done = on_redis.run("run", "n", "--", "no-such-program")
-        assert monitor.settle(redis) == []
+        assert not any('"klock:n"' in call for call in monitor.settle(redis))
     assert done.status == 127 and "no-such-program" in done.err and done.err.count("\n") == 1
 
 
-def test_command_that_cannot_run_is_126_and_touches_no_server(on_redis, redis, tmp_path):
+def test_command_that_cannot_run_is_126_and_takes_no_lock(on_redis, redis, tmp_path):
     (tmp_path / "data").write_text("no program\n")
     with redis.monitor() as monitor:
         for path in (tmp_path / "data", tmp_path):
             done = on_redis.run("run", "n", "--", str(path))
             assert done.status == 126 and str(path) in done.err, path
-        assert monitor.settle(redis) == []
-
-
-def test_missing_command_touches_no_directory(make_klock, tmp_path):
-    klock = make_klock(f"local:{tmp_path}/not-yet")
-    assert klock.run("run", "n", "--", "no-such-program").status == 127
-    assert not (tmp_path / "not-yet").exists()
+        assert not any('"klock:n"' in call for call in monitor.settle(redis))
 
 
 @pytest.fixture

@@ -46,6 +46,7 @@ def test_a_reader_does_not_queue_behind_a_writer_who_waits_for_its_caller(store,
     assert (outer.wait(), writer.wait()) == (status, 0)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("inner, status", [("run --slots 1 n true", 0), ("acquire --slots 1 n", 75)])
 def test_the_caller_is_found_from_the_end_of_a_long_queue(store, inner, status):
     outer = store.hold("n", "--slots", "1", command=f"{UNTIL_GO}; {CLEAN} {store.path} {inner}; exit $?")

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from support.proc import SLOW, alive, group, holds_for, wait_until
+from support.runner import SHORT_LEASE
 
 LONG_CHECK = "echo checking $$; exec sleep 1000"
 STUBBORN_CHECK = "trap '' TERM; echo checking $$; while :; do sleep 1; done"
@@ -93,7 +94,7 @@ def test_other_signals_reach_the_check_and_end_nothing(store):
 
 @pytest.mark.parametrize("check", [LONG_CHECK, STUBBORN_CHECK])
 def test_lease_lost_during_the_check(on_redis, client, check):
-    holder, pid = start_check(on_redis, check, "--ttl", "3s", "-k", "0.2")
+    holder, pid = start_check(on_redis, check, *SHORT_LEASE, "-k", "0.2")
     client.delete("klock:n")
     assert holder.wait() == 79 and not alive(pid) and "ran" not in holder.out
     assert "lost" in holder.err and "check" in holder.err
@@ -107,12 +108,14 @@ def test_forced_release_during_the_check(every_store, check):
     assert holder.wait() == 79 and "ran" not in holder.out and "stuck" in holder.err
 
 
+@pytest.mark.deep
 def test_frozen_klock_loses_its_check_before_the_key_can_expire(on_redis, client):
-    holder, pid = start_check(on_redis, STUBBORN_CHECK, "--ttl", "2s", "-k", "0.2")
+    holder, pid = start_check(on_redis, STUBBORN_CHECK, *SHORT_LEASE, "-k", "0.2")
     os.kill(holder.pid, signal.SIGSTOP)
     while alive(pid):
         gone = not client.exists("klock:n")
         assert not gone or not alive(pid), "the key is gone and the check lives"
+        time.sleep(0.001)
     os.kill(holder.pid, signal.SIGCONT)
     assert holder.wait() == 79 and "ran" not in holder.out
 
@@ -128,6 +131,7 @@ def test_killed_klock_takes_the_check_with_it_and_the_command_never_runs(every_s
     assert "ran" not in holder.out
 
 
+@pytest.mark.deep
 def test_max_hold_counts_from_the_check(store):
     before = time.monotonic()
     done = store.run("run", "--max-hold", "1s", "--unless", "sleep 0.7; exit 1", "n", "--", "sleep", "1000")
@@ -136,6 +140,7 @@ def test_max_hold_counts_from_the_check(store):
     assert done.status == 124 and done.out == "" and "check" in done.err
 
 
+@pytest.mark.deep
 def test_lease_is_renewed_through_check_and_command(on_redis, client, sections):
     holder = on_redis.start("run", "--ttl", "2s", "--unless", "sleep 3; exit 1", "n", "--",
                             *sections.command("a", 3000))

@@ -8,24 +8,22 @@ import time
 
 import pytest
 from support.proc import SLOW, holds_for, wait_until, wipe_out
+from support.runner import SHORT_LEASE, let_go
 from support.sizes import sizes
 
 
-def release(holder):
-    holder.send(signal.SIGTERM)
-    assert holder.wait() == 143
-
-
+@pytest.mark.deep
 @sizes("count", 30, 100)
 def test_many_waiters_are_served_in_order_of_arrival(store, sections, count):
     holder = store.hold("n")
     waiters = store.queue("n", count, *sections.command("{}", 1))
-    release(holder)
+    let_go(holder)
     assert [waiter.wait(30) for waiter in waiters] == [0] * count
     assert [section.id for section in sections.check()] == [str(i) for i in range(count)]
     assert not any(waiter.err for waiter in waiters)
 
 
+@pytest.mark.deep
 def test_killed_waiters_in_front_delay_nobody(store, sections):  # R29
     holder = store.hold("n")
     waiters = store.queue("n", 35, *sections.command("{}", 1))
@@ -46,7 +44,7 @@ def test_frozen_waiter_in_front_holds_nobody_up(on_redis, sections):
     frozen, *others = on_redis.queue("n", 3, *sections.command("{}", 1))
     os.kill(frozen.pid, signal.SIGSTOP)
     before = time.monotonic()
-    release(holder)
+    let_go(holder)
     assert [waiter.wait() for waiter in others] == [0, 0]
     assert time.monotonic() - before < 2 + SLOW
     os.kill(frozen.pid, signal.SIGCONT)
@@ -89,14 +87,14 @@ def test_waiters_keep_their_place_over_a_new_connection(on_redis, client, sectio
         before = {c["id"] for c in client.client_list(_type="pubsub")}
         client.client_kill_filter(_type="pubsub")
         wait_until(lambda: len({c["id"] for c in client.client_list(_type="pubsub")} - before) >= 4, what="back again")
-    release(holder)
+    let_go(holder)
     assert [waiter.wait() for waiter in waiters] == [0] * 4
     assert [section.id for section in sections.check()] == ["0", "1", "2", "3"]
 
 
 def test_release_while_nobody_is_connected_wakes_the_queue_all_the_same(on_redis, client, sections):  # R25
     """The grant meets no connection; the waiters come back and find the lock free."""
-    holder = on_redis.hold("n", "--ttl", "3s")
+    holder = on_redis.hold("n", "--ttl", "1h")
     waiters = on_redis.queue("n", 3, *sections.command("{}", 1))
     holder.send(signal.SIGTERM)
     for _ in range(30):
@@ -105,11 +103,12 @@ def test_release_while_nobody_is_connected_wakes_the_queue_all_the_same(on_redis
     assert len(sections.check()) == 3
 
 
+@pytest.mark.deep
 def test_hand_over_costs_at_most_5_commands(on_redis, redis, sections):  # R33
     holder = on_redis.hold("n", "--ttl", "60s")
     waiters = on_redis.queue("n", 20, *sections.command("{}", 1), options=("--ttl", "60s"))
     with redis.monitor() as monitor:
-        release(holder)
+        let_go(holder)
         assert [waiter.wait() for waiter in waiters] == [0] * 20
         calls = monitor.settle(redis)
     by_client = collections.defaultdict(list)
@@ -148,7 +147,7 @@ def test_interrupted_waiters_leave_nothing_and_the_rest_goes_on(store, sections)
         waiter.send(signal.SIGTERM)
     assert [waiter.wait() for waiter in waiters[:5:2]] == [143] * 3
     assert store.waiters("n") == 3
-    release(holder)
+    let_go(holder)
     assert [waiter.wait() for waiter in waiters[1::2]] == [0] * 3
     assert [section.id for section in sections.check()] == ["1", "3", "5"]
 
@@ -160,16 +159,16 @@ def test_short_jobs_in_parallel_are_quick(store):  # C38
     assert time.monotonic() - before < 2 * SLOW
 
 
-def test_holder_that_is_wiped_out_is_followed_when_its_lease_ends(on_redis, sections):  # C32
-    holder = on_redis.hold("n", "--ttl", "1s")
+def test_holder_that_is_wiped_out_is_followed_when_its_lease_ends(on_redis, client, sections):  # C32
+    holder = on_redis.hold("n", *SHORT_LEASE)
     waiter = on_redis.queue("n", 1, *sections.command("next"))[0]
     wipe_out(holder)
-    before = time.monotonic()
-    assert waiter.wait() == 0 and time.monotonic() - before < 1.5 + 0.5 * SLOW
+    end_of_lease = client.pttl("klock:n") / 1000 + time.monotonic()
+    assert waiter.wait() == 0 and time.monotonic() - end_of_lease < 0.5 + 0.5 * SLOW
 
 
 def test_waiter_outlives_a_restart_of_the_server(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     waiter = on_redis.queue("n", 1, "echo", "mine")[0]
     redis.kill()
     assert holds_for(lambda: waiter.status is None, 0.5)
@@ -179,7 +178,7 @@ def test_waiter_outlives_a_restart_of_the_server(on_redis, redis):
 
 
 def test_release_of_a_foreign_client_is_noticed(on_redis, client):
-    client.set("klock:n", "abc", px=60000)
+    client.set("klock:n", "abc", ex=3600)
     waiter = on_redis.queue("n", 1, "echo", "mine")[0]
     client.delete("klock:n")
     before = time.monotonic()
@@ -187,9 +186,10 @@ def test_release_of_a_foreign_client_is_noticed(on_redis, client):
 
 
 def test_expiry_of_a_foreign_key_is_noticed(on_redis, client):
+    before = time.monotonic()
     client.set("klock:n", "abc", px=700)
     done = on_redis.run("run", "-w", "5", "n", "--", "true")
-    assert done.status == 0 and 0.5 < done.seconds < 0.9 + 0.5 * SLOW
+    assert done.status == 0 and done.ended - before > 0.69 and done.seconds < 0.9 + 0.5 * SLOW
 
 
 def test_foreign_key_without_expiry_and_a_wait_limit(on_redis, client):  # R19
@@ -199,16 +199,17 @@ def test_foreign_key_without_expiry_and_a_wait_limit(on_redis, client):  # R19
     assert client.get("klock:n") == "abc" and client.ttl("klock:n") == -1
 
 
+@pytest.mark.deep
 def test_lost_bookkeeping_is_repaired(on_redis, redis, client, sections):  # R31
     """Each key beside the lock vanishes once; everybody is served, and nobody sees an error of a script."""
-    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
+    holder = on_redis.hold("n", *SHORT_LEASE)
     beside = redis.keys("klock:n")
-    waiters = on_redis.queue("n", 2, *sections.command("{}", 1), options=("--ttl", f"{SLOW}s"))
+    waiters = on_redis.queue("n", 2, *sections.command("{}", 1), options=SHORT_LEASE)
     beside = sorted({*beside, *redis.keys("klock:n")} - {"klock:n"})
     assert beside
     for number, key in enumerate(beside):
         client.delete(key)
-        extra = on_redis.start("run", "--ttl", f"{SLOW}s", "n", "--", *sections.command(f"extra{number}", 1))
+        extra = on_redis.start("run", *SHORT_LEASE, "n", "--", *sections.command(f"extra{number}", 1))
         waiters.append(extra)
         wait_until(lambda n=number: on_redis.waiters("n") >= 1, what="queued")
     holder.send(signal.SIGTERM)

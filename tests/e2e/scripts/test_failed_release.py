@@ -24,6 +24,7 @@ def release(script):
 
 
 @pytest.mark.parametrize("before", ["", 'eval "$(klock acquire --for 1m other)"'])
+@pytest.mark.deep
 def test_the_store_is_away(on_redis, redis, before):
     script = start(on_redis, before=before, ttl=2 * SLOW)
     redis.freeze()
@@ -33,6 +34,7 @@ def test_the_store_is_away(on_redis, redis, before):
     assert "SIGTERM" not in script.err
 
 
+@pytest.mark.deep
 def test_the_store_has_lost_the_hold(on_redis, client):
     script = start(on_redis, ttl=6 * SLOW, timeout="5s")
     client.flushall()

@@ -78,6 +78,7 @@ def test_the_reader_of_a_socket_gets_its_end_when_the_script_has_closed_it(store
 
 
 @pytest.mark.parametrize("how", TAKES)
+@pytest.mark.deep
 def test_a_frozen_keeper_runs_again_in_time(on_redis, how):
     script, keeper, _ = start(on_redis, how, f"--ttl {6 * SLOW}")
     os.kill(keeper, signal.SIGSTOP)
@@ -135,6 +136,7 @@ def test_the_guard_finds_the_step_of_a_script_that_has_died_before_its_keeper(on
     wait_until(lambda: not alive(int(script.out)), what="the step is stopped")
 
 
+@pytest.mark.deep
 def test_a_frozen_guard_wakes_when_its_keeper_dies(on_redis):
     script, keeper, guard = start(on_redis, "acquire", f"--ttl {2 * SLOW}")
     os.kill(guard, signal.SIGSTOP)
@@ -143,6 +145,7 @@ def test_a_frozen_guard_wakes_when_its_keeper_dies(on_redis):
     assert script.wait() == 143
 
 
+@pytest.mark.deep
 def test_the_guard_replaces_a_keeper_that_a_debugger_holds(on_redis):
     script, keeper, _ = start(on_redis, "acquire", f"--ttl {2 + SLOW}")
     wait_until(lambda: len(os.listdir(f"/proc/{keeper}/task")) == 2, what="the renewing thread")
@@ -157,16 +160,6 @@ def test_the_guard_replaces_a_keeper_that_a_debugger_holds(on_redis):
         for thread in threads:
             while os.WIFSTOPPED(os.waitpid(thread, all_threads)[1]):
                 pass
-
-
-def test_the_guard_names_the_step_of_a_script_that_was_killed_with_its_keeper(on_local):
-    script, keeper, _ = start(on_local, "acquire", "", "setsid -w sh -c 'echo $$; exec sleep 1000'; :")
-    os.kill(keeper, signal.SIGSTOP)
-    script.send(signal.SIGKILL)
-    wait_until(lambda: not alive(script.pid), what="the script has ended")
-    os.kill(keeper, signal.SIGKILL)
-    wait_until(lambda: f"process {int(script.out)} (" in script.err, what="the step is named")
-    os.kill(int(script.out), signal.SIGKILL)
 
 
 def test_term_to_both_the_keeper_and_its_script_stops_the_step(on_local):
@@ -194,6 +187,7 @@ def test_a_script_gets_no_hold_whose_lease_has_ended_during_a_stall(on_redis):
     assert script.out == "71\n" and "the lease ended before the keeper could start" in script.err
 
 
+@pytest.mark.deep
 def test_a_trap_gets_little_time_after_a_pause_beyond_the_lease(on_redis):
     script, keeper, guard = start(on_redis, "acquire", f"--ttl {SLOW}", "trap 'echo trapped; sleep 12; echo late' TERM; echo up; sleep 1000")
     for pid in guard, keeper:
@@ -232,6 +226,7 @@ def test_on_lost_warn_survives_the_keeper_and_its_guard(on_local):
 
 
 @pytest.mark.parametrize("sender", ["guard", "user"])
+@pytest.mark.deep
 def test_a_trap_releases_only_after_the_guard_has_stopped_the_step(on_redis, sender):
     text = "trap 'klock release n' EXIT; " + DEAF_STEP
     script, keeper, guard = start(on_redis, "acquire", f"--ttl {3 * SLOW}", text, shell="bash")
@@ -256,6 +251,7 @@ def test_the_caller_of_fd_hears_of_a_keeper_that_cannot_start(on_redis):
     assert script.out == "79\nfree\n" and "its keeper could not start" in script.err
 
 
+@pytest.mark.deep
 def test_a_keeper_that_has_joined_a_hold_has_a_guard(on_redis):
     work = f"exec 9>f; klock flock --ttl {2 * SLOW} 9; sleep 1000 & echo $!"
     name = f"flock:{os.path.realpath(on_redis.directory)}/f"

@@ -11,7 +11,7 @@ import pytest
 from support import shells
 from support.flock import script_up
 from support.mounts import after_mounts, need_mount_namespace
-from support.proc import SLOW, guard_of, holds_for, wait_until
+from support.proc import SLOW, guard_of, wait_until
 
 
 @pytest.fixture(params=['eval "$(klock acquire n)"', "exec 9>n; klock flock 9"], ids=["acquire", "flock"])
@@ -29,9 +29,9 @@ def force(request, on_local):
     return run
 
 
-def await_pipe_in_keeper(klock, pipe="pipe:"):
+def await_pipe_in_keeper(klock):
     listing = ["ls", "-l", f"/proc/{shells.keeper(klock)}/fd"]
-    wait_until(lambda: re.search(f"l-wx.*{re.escape(pipe)}", subprocess.run(listing, capture_output=True, text=True).stdout),
+    wait_until(lambda: re.search("l-wx.*pipe:", subprocess.run(listing, capture_output=True, text=True).stdout),
                what="the keeper has the pipe")
 
 
@@ -94,33 +94,15 @@ def test_a_run_inside_a_hold_that_runs_out_is_told_to_renew_that_hold(on_redis):
     assert script.status == 79 and "extend the outer hold" in script.err
 
 
-REDIRECTED = 'eval "$(klock acquire n)"; sleep 1000 2>/dev/null & echo $!; read -r x; '
+KILLED = 'eval "$(klock acquire n)"; sleep 1000 2>/dev/null & echo up; wait'
 
 
-def start_with_pipe(klock, then):
-    """Returns a script whose standard error is a pipe, once its keeper has that pipe open, and the pid of its worker."""
-    script = shells.start(klock, "exec 2> >(cat >&2; echo closed >&2); " + REDIRECTED + then)
-    worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
-    await_pipe_in_keeper(klock, os.readlink(f"/proc/{script.pid}/fd/2"))
-    script.popen.stdin.close()
-    return script, worker
-
-
-@pytest.mark.parametrize("then, warns", [("exit 1", True), ("exit 0", False), ("exec 2>&-; wait $!", False)])
-def test_the_reader_of_a_pipe_hears_of_an_abandoned_worker_and_waits_no_longer(on_local, then, warns):
-    script, worker = start_with_pipe(on_local, then)
-    wait_until(lambda: "closed" in script.err, what="the pipe has ended")
-    os.kill(worker, signal.SIGKILL)
-    assert (f"process {worker} (sleep) goes on" in script.err) == warns
-
-
-@pytest.mark.parametrize("before, after", [("2>/dev/null", ""), ("", "2>overwritten")])
-def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local, before, after):
+def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log, tempfile.TemporaryDirectory() as dev:
         log.bind(f"{dev}/log")
         log.settimeout(10 * SLOW)
         on_local.through = after_mounts(f"touch {dev}/null && mount --bind /dev/null {dev}/null && mount --rbind {dev} /dev")
-        script_up(on_local, f'exec {before}; eval "$(klock acquire n)"; exec {after}; echo up; read -r x')
+        script_up(on_local, 'exec 2>/dev/null; eval "$(klock acquire n)"; echo up; read -r x')
         on_local.through = []
         assert on_local.run("force-release", "--yes", "n").status == 0
         assert re.match(b"klock: n: .* forced the release", log.recv(4096))
@@ -128,11 +110,10 @@ def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local, befor
 
 def test_a_file_without_a_name_gets_the_last_message(on_local):
     with tempfile.TemporaryFile() as mail:
-        script = shells.start(on_local, REDIRECTED + "exit 1", stderr=os.fdopen(os.dup(mail.fileno()), "wb"))
-        worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
-        script.popen.stdin.close()
-        wait_until(lambda: b"goes on without the lock" in os.pread(mail.fileno(), 4096, 0), what="the message")
-        os.kill(worker, signal.SIGKILL)
+        script = shells.start(on_local, KILLED, stderr=os.fdopen(os.dup(mail.fileno()), "wb"))
+        wait_until(lambda: script.out, 10, "the step runs")
+        script.send(signal.SIGKILL)
+        wait_until(lambda: b"its steps are stopped" in os.pread(mail.fileno(), 4096, 0), what="the message")
 
 
 def test_a_survivor_is_named_although_the_stop_has_ended_the_reader_of_the_errors(on_local):
@@ -144,56 +125,6 @@ def test_a_survivor_is_named_although_the_stop_has_ended_the_reader_of_the_error
     wait_until(lambda: "goes on without the lock" in script.err, what="the warning")
 
 
-@pytest.mark.parametrize("text, warns", [
-    ("trap 'klock release n' TERM; kill $$", True), ("set -E; tidy() { klock release n; }; trap tidy ERR; echo $(false; :)", True),
-    ("tidy() { klock release n; }; trap tidy TERM; tidy", False), ("trap 'klock release n; read -r x' TERM; kill $$", False)])
-def test_a_script_that_goes_on_after_its_trap_has_released(store, text, warns):
-    script = shells.start(store, f'eval "$(klock acquire n)"; echo up; {text}; read -r x; :')
-    wait_until(lambda: script.out and not shells.keepers(store), what="the keeper has ended")
-    assert (shells.finish(script), "a trap has released" in script.err, bool(script.err)) == (0, warns, warns)
-
-
-def test_other_releases_that_were_meant_for_the_end_of_the_script(on_local):
-    warns = {
-        'set -E; trap "klock release $n; exit 1" ERR; echo $(false; :)': True,
-        "tidy() {\n trap - TERM EXIT\n klock release $n 2>/dev/null || true\n rm -f x\n}\ntrap tidy TERM EXIT; kill $$": True,
-        "die() { klock release $n; exit 1; }; echo | while read -r x; do die; done": True,
-        "klock release $n || exit": False,
-        "(trap 'klock release $n' EXIT; :) & wait": False,
-        "klock release $n || { echo failed; exit 1; }": False,
-        "trap 'read -r x; :' EXIT; klock release $n; exit": False,
-        "tidy() { :; }; trap tidy TERM; true && { klock release $n; }": False,
-        "trap 'klock release $n' TERM; klock release $n": False}
-    scripts = {text: shells.start(on_local, f'n=n$$; eval "$(klock acquire $n)"; echo up; {text}; read -r x || :') for text in warns}
-    wait_until(lambda: all(one.out for one in scripts.values()) and not shells.keepers(on_local), what="the keepers have ended")
-    assert {text: (shells.finish(one), "has released" in one.err) for text, one in scripts.items()} == {
-        text: (0, warning) for text, warning in warns.items()}
-
-
-def test_the_last_warning_reaches_a_log_that_the_script_has_opened_after_acquire(on_local):
-    script = shells.start(on_local, 'eval "$(klock acquire n 2>/dev/null)"; exec 2>>log; sleep 1000 & echo $!; read -r x; exit 1')
-    worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
-    assert holds_for(lambda: script.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
-    assert shells.finish(script) == 1
-    wait_until(lambda: f"process {worker} (" in shells.run(on_local, "cat log").out, what="the warning")
-    os.kill(worker, signal.SIGKILL)
-
-
-@pytest.mark.parametrize("start, last, warns", [(". ./lib", ":", True), ('source "$(dirname "$0")/lib" || exit', ":", True),
-                                                ("LIBRARY", "tidy", True), (". ./lib; tidy; trap '' TERM", ":", False)])
-def test_a_trap_from_a_library_that_releases_early(on_local, start, last, warns):
-    library = "tidy() {\n  klock release n 2>/dev/null || :\n}\ntrap tidy TERM\n"
-    job = f'eval "$(klock acquire n)"\n{start.replace("LIBRARY", library)}\necho up; kill $$; read -r x\n{last}\n'
-    script = shells.start(on_local, 'echo "$LIB" >lib; echo "$JOB" >job; exec bash job', env={"LIB": library, "JOB": job})
-    wait_until(lambda: script.out and not shells.keepers(on_local), what="the keeper has ended")
-    assert (shells.finish(script), "a trap has released" in script.err, bool(script.err)) == (0, warns, warns)
-
-
-def test_a_function_in_a_pipeline_that_only_acquires_and_sets_a_trap(on_local):
-    text = "take() {\n  l=$(klock acquire n) && eval \"$l\" || exit\n  trap 'klock release n' EXIT\n}\ntake | cat\necho work"
-    assert "the hold ends at once" in shells.run(on_local, text).err
-
-
 def test_a_message_does_not_go_into_the_log_of_a_step(on_local):
     script = shells.start(on_local, 'eval "$(klock acquire n)"; sleep 1000 >log 2>&1 & echo up; wait')
     wait_until(lambda: script.out, what="the step runs")
@@ -203,7 +134,7 @@ def test_a_message_does_not_go_into_the_log_of_a_step(on_local):
     assert os.path.getsize(f"{on_local.directory}/log") == 0
 
 
-@pytest.mark.parametrize("redirection, trap", [(">", "seq 1000"), (">", ":"), (">>", "seq 1000")])
+@pytest.mark.parametrize("redirection, trap", [(">", ":"), (">>", "seq 1000")])
 def test_the_reason_for_a_stop_stands_once_in_a_log_that_was_opened_later(on_local, redirection, trap):
     script = shells.start(on_local, f"""eval "$(klock acquire n)"; trap '{trap}; exit 1' TERM
                                         exec 3>&1 {redirection}log 2>&1; echo up >&3; while :; do read -t 0.05 x; done""")
@@ -216,11 +147,11 @@ def test_the_reason_for_a_stop_stands_once_in_a_log_that_was_opened_later(on_loc
 
 def test_the_last_message_arrives_although_its_thread_is_slow(on_local):
     script = shells.start(on_local, """ASAN_OPTIONS=detect_leaks=0 strace -f -o /dev/null -e trace=dup2,dup3 -e inject=dup2,dup3:delay_enter=600ms:when=1 \\
-        bash -c 'eval "$(klock acquire n)"; tail -f /dev/null & echo $!; exit 1'""")
-    worker = int(wait_until(lambda: script.out, 20, "the worker runs"))
+        bash -c 'eval "$(klock acquire n)"; echo up; read -r x; :'""")
+    wait_until(lambda: script.out, 20, "held")
+    os.kill(shells.keeper(on_local), signal.SIGTERM)
     wait_until(lambda: not shells.keepers(on_local), 10, "the keeper has ended")
-    os.kill(worker, signal.SIGKILL)
-    assert script.wait() == 1 and "goes on without the lock" in script.err
+    assert shells.finish(script) == 0 and "goes on without the lock" in script.err
 
 
 def test_a_loss_is_told_through_a_pipe_with_the_proc_of_another_pid_namespace(on_redis, client):

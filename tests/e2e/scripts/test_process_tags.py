@@ -60,11 +60,3 @@ def test_the_tag_ends_with_the_hold(store, how):
 
 def test_a_real_limit_is_left_alone(on_local):
     assert shells.run(on_local, f"ulimit -S -x 77; {TAKES['acquire'].format('')}; ulimit -x").out == "77\n"
-
-
-@pytest.mark.parametrize("status", [0, 1])
-def test_a_subshell_that_has_acquired_for_the_script_is_named_if_it_goes_on(store, status):
-    work = 'eval "$(klock acquire --pid $$ n)"; touch held; until test -e go; do sleep 0.05; done'
-    script = shells.run(store, f"({work}) & until test -e held; do sleep 0.02; done; exit {status}")
-    wait_until(lambda: "without the lock" in script.err, what="the keeper has warned")
-    store.let("go")

@@ -59,6 +59,7 @@ def test_a_forced_release_stops_the_step(on_local, shell, form, trap):
 
 
 @pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
+@pytest.mark.deep
 def test_a_step_that_ignores_term_is_killed_before_the_next_holder_starts(store, trap):
     script = start(store, write_step(store, first="trap '' TERM"), f"--ttl {3 * SLOW}", trap=trap)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
@@ -77,6 +78,7 @@ def test_a_lost_lease_stops_the_step(on_redis, client, how):
 
 
 @pytest.mark.parametrize("trap", ["trap - TERM", "trap 'sleep 1000' TERM", "trap '' TERM"])
+@pytest.mark.deep
 def test_everything_is_dead_before_a_lease_ends_that_cannot_be_renewed(on_redis, redis, client, trap):
     script = start(on_redis, f"{trap}; " + write_step(on_redis, first="trap '' TERM"), f"--ttl {2 * SLOW}")
     step = pid_in(on_redis, "step.pid")
@@ -102,18 +104,6 @@ def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
         os.kill(pid, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("before, send", [("coproc sh;", "${COPROC[1]}"), ("exec 7> >(sh);", "7")])
-def test_a_coprocess_from_before_the_hold_is_named_if_it_is_at_work(on_local, before, send):
-    script = start(on_local, f"echo exec {write_step(on_local)} >&{send}; read x", before=before)
-    step = pid_in(on_local, "step.pid")
-    try:
-        assert on_local.run("force-release", "--yes", "n").status == 0
-        wait_until(lambda: "goes on without the lock" in script.err, what="the coprocess is named")
-        assert alive(step)
-    finally:
-        os.kill(step, signal.SIGKILL)
-
-
 def test_a_daemon_that_has_left_since_the_keeper_last_looked_is_left_alone(on_local):
     script = start(on_local, f"read x; ({write_step(on_local, 'daemon')} &); {write_step(on_local)}")
     assert holds_for(lambda: script.status is None, 1.4), "by now the keeper looks only once a second"
@@ -131,7 +121,7 @@ def test_a_daemon_that_has_left_since_the_keeper_last_looked_is_left_alone(on_lo
 def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store, shell, form, number):
     script = start(store, FORMS[form].format(write_step(store)), shell=shell)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(number)
     assert (waiter.wait(), waiter.out) == (0, "") and "the shell has ended during a step" in script.err
 
@@ -146,7 +136,7 @@ def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store,
 def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, shell, text):
     script = start(store, text.format(write_step(store)), shell=shell)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
@@ -164,7 +154,7 @@ def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_redis, shell,
     text = f"{ACQUIRE.format(f'--ttl {3 * SLOW}')}; {trap}; {form.format(step)}; echo next"
     script = shells.start(on_redis, text, shell, start_new_session=True)
     waiter = on_redis.next_holder_sees(pid_in(on_redis, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_redis, script)
     os.killpg(script.pid, signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
@@ -178,11 +168,11 @@ def test_a_release_finds_the_step_that_the_init_of_an_entered_container_has_adop
     init = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text().strip()
     step = write_step(on_redis, first="trap '' TERM; exec 9>step.lock; flock 9")
     text = f"{ACQUIRE.format(f'--ttl {3 * SLOW}')}; trap 'klock release n' EXIT; sh -c '{step}; echo next'; echo next"
-    script = on_redis.start_program("nsenter", f"--target={init}", "--pid", "--mount", f"--wd={on_redis.directory}", "bash", "-c",
+    script = on_redis.start_program("nsenter", f"--target={init}", "--pid", "--mount", "--root", f"--wd={on_redis.directory}", "bash", "-c",
                                     text, env=shells.environment(on_redis), start_new_session=True)
     pid_in(on_redis, "step.pid")
     waiter = on_redis.start("run", "n", "flock", "-n", "step.lock", "true")
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_redis, script)
     os.killpg(script.pid, signal.SIGTERM)
     assert waiter.wait() == 0 and "stopped" in script.err
     container.send(signal.SIGKILL)
@@ -194,7 +184,7 @@ def assert_no_overlap_after_su(klock, text, number):
         pytest.skip("needs root")
     script = start(klock, text, start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
     waiter = klock.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(klock, script)
     os.killpg(script.pid, number)
     assert (waiter.wait(), waiter.out) == (0, "")
 
@@ -204,7 +194,7 @@ def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, numb
     assert_no_overlap_after_su(on_local, r"""su nobody -s /bin/sh -c 'sh -c "echo \$\$; exec sleep 1000"; echo next'""", number)
 
 
-@pytest.mark.parametrize("trap", ["trap 'klock release n' EXIT", "trap 'klock release n; exit 1' INT"])
+@pytest.mark.parametrize("trap", ["trap 'klock release n' EXIT", "trap 'klock release n; exit 1' INT TERM"])
 def test_a_release_after_ctrl_c_stops_the_step_that_su_leaves_behind(store, trap):
     text = rf"""{trap}; su nobody -s /bin/sh -c 'env -i sh -c "echo \$\$; exec sleep 1000"; echo next'"""
     assert_no_overlap_after_su(store, text, signal.SIGINT)
@@ -230,8 +220,9 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
 
 
 def start_with_early_signal(klock, text):
-    """When the script's input ends, its step begins, and sends it TERM at once."""
-    step = write_step(klock, first="echo $$ >early.pid; kill $SCRIPT")
+    """When the script's input ends, its step begins, and sends it TERM as soon as it waits. An earlier signal would leave
+    bash with half a pipeline, which is the limit "before the keeper has seen the step" of klock-signals(7)."""
+    step = write_step(klock, first="echo $$ >early.pid; until grep -q do_wait /proc/$SCRIPT/wchan; do :; done; kill $SCRIPT")
     script = start(klock, "export SCRIPT=$$; echo up; read x; " + text.format(step), preexec_fn=shells.in_the_foreground)
     wait_until(lambda: script.out, what="held")
     return script
@@ -246,6 +237,7 @@ def test_a_step_that_is_interrupted_at_its_start_ends_before_the_release_in_a_tr
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("job", ["sleep 1000 & echo $! >pid", "(sleep 1000 & echo $! >pid)"], ids=["service", "orphan"])
 def test_the_release_in_a_trap_does_not_wait_for_the_end_of_a_script_with_a_young_job(on_local, job):
     """zsh runs this trap at the end of the function."""
@@ -283,7 +275,7 @@ def test_the_keeper_watches_each_step_for_the_start_of_the_next(on_local):
     step = pid_in(on_local, "step.pid")
     wait_until(lambda: is_watched(step), what="the keeper watches the second step")
     waiter = on_local.next_holder_sees(step)
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
 
@@ -321,18 +313,10 @@ def kill_unseen_by_the_keeper(klock, command, number, **options):
     return step, waiter
 
 
-@pytest.mark.parametrize("through, is_leader", [("", False), ("env -i", True)])
+@pytest.mark.parametrize("through, is_leader", [("", False), ("env -i", True), ("env -i", False)])
 def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local, through, is_leader):
     _, waiter = kill_unseen_by_the_keeper(on_local, f"{through} {write_step(on_local)}", signal.SIGKILL, start_new_session=is_leader)
     assert (waiter.wait(), waiter.out) == (0, "")
-
-
-def test_an_unseen_step_that_may_belong_to_the_scripts_caller_is_named(on_local):
-    step, waiter = kill_unseen_by_the_keeper(on_local, f"env -i {write_step(on_local)}", signal.SIGKILL, before="exec 2>err")
-    err = pathlib.Path(on_local.directory, "err")
-    wait_until(lambda: f"process {step} " in err.read_text(), what="the warning")
-    assert waiter.wait() == 0 and alive(step)
-    os.kill(step, signal.SIGKILL)
 
 
 def test_a_release_from_a_loop_spares_the_step_that_feeds_the_loop(store):
@@ -361,7 +345,7 @@ def test_a_script_that_is_process_1_is_stopped(on_redis, shell):
 def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store, before, after, form):
     script = start(store, after + form.format(write_step(store)), before=before)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
 
@@ -378,10 +362,10 @@ def test_a_release_stops_nothing_after_a_trap_has_returned_to_its_wait(on_local)
     script = start(on_local, f"""trap 'sleep 1.5; echo trapped' USR1; {write_step(on_local, "service")} & {write_step(on_local)} &
         wait $!; wait $!; klock release n""", shell="dash")
     service, step = pid_in(on_local, "service.pid"), pid_in(on_local, "step.pid")
-    assert holds_for(lambda: script.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     script.send(signal.SIGUSR1)
     wait_until(lambda: "trapped" in script.out, what="the trap has ended")
-    assert holds_for(lambda: script.status is None, 1 + 0.5 * SLOW)
+    shells.await_look(on_local, script)
     os.kill(step, signal.SIGKILL)
     assert script.wait() == 0 and alive(service) and on_local.is_free("n") and "klock" not in script.err
     os.kill(service, signal.SIGKILL)
@@ -413,6 +397,7 @@ def test_the_commands_of_a_trap_are_not_disturbed(store):
     assert (script.status, script.out) == (3, "clean\n")
 
 
+@pytest.mark.deep
 def test_a_trap_that_releases_waits_for_the_step(store):
     step = write_step(store, first="trap '' TERM")
     script = start(store, f"trap 'klock release n; echo released $?; read -r line; exit 3' TERM; {step} & wait",
@@ -427,9 +412,9 @@ def test_a_trap_that_releases_waits_for_the_step(store):
 @pytest.mark.parametrize("text, is_work", [("nohup ./step & wait", True), ("sleep 1000 & job=$!; nohup ./step & wait $job", False)])
 def test_a_trap_that_releases_stops_a_step_under_nohup_if_the_script_has_waited_for_it(on_local, text, is_work):
     write_step(on_local)
-    script = start(on_local, f"trap 'klock release n; exit 1' TERM; {text}")
+    script = start(on_local, f"trap 'klock release n; exit 1' TERM; {text}", preexec_fn=shells.in_the_foreground)
     step = pid_in(on_local, "step.pid")
-    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     script.send(signal.SIGTERM)
     assert (script.wait(), on_local.is_free("n"), alive(step)) == (1, True, not is_work)
     if not is_work:
@@ -440,7 +425,7 @@ def test_a_step_that_the_script_has_read_is_stopped_although_the_keeper_looks_du
     script = start(on_local, f"""trap 'read -r x; klock release n' EXIT; trap 'exit 1' TERM
         while read -r x; do :; done < <(exec {write_step(on_local)})""")
     step, keeper = pid_in(on_local, "step.pid"), shells.keeper(on_local)
-    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     reads = memory_of(keeper, "io")
     script.send(signal.SIGTERM)
     wait_until(lambda: memory_of(keeper, "io") != reads, what="the keeper looks")
@@ -453,7 +438,7 @@ def test_a_trap_that_releases_waits_for_the_step_of_a_script_in_the_background(s
     step = write_step(store)
     script = start(store, f"trap 'klock release n' EXIT; {step}", before="trap '' INT QUIT")
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
 
@@ -462,7 +447,7 @@ def test_a_trap_that_releases_waits_for_the_step_of_a_script_in_the_background(s
 def test_the_step_of_a_killed_subshell_that_ends_the_script_is_stopped(store, with_script):
     script = start(store, f"echo a | while read -r x; do echo $BASHPID >subshell.pid; {write_step(store)}; done || exit")
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     for pid in [script.pid] * with_script + [pid_in(store, "subshell.pid")]:
         with contextlib.suppress(ProcessLookupError):  # the keeper may be quicker
             os.kill(pid, signal.SIGTERM)
@@ -474,7 +459,7 @@ def test_a_step_under_nohup_keeps_the_lock_of_a_script_that_hangs_up(store, end,
     script = start(store, f"nohup {write_step(store)} >/dev/null 2>&1", before=before)
     step = pid_in(store, "step.pid")
     waiter = store.next_holder_sees(step)
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(signal.SIGHUP)
     assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
     if end == "forced":
@@ -507,7 +492,7 @@ def test_steps_under_nohup_keep_the_lock_of_a_script_that_was_killed_in_wait(on_
     script = start(on_local, f"nohup {write_step(on_local, 'first')} & nohup {write_step(on_local)} & wait", trap=trap)
     steps = [pid_in(on_local, "step.pid"), pid_in(on_local, "first.pid")]
     waiter = on_local.next_holder_sees(steps[1])
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     script.send(signal.SIGTERM)
     for step in steps:
         assert holds_for(lambda: waiter.status is None, 0.3)
@@ -518,23 +503,25 @@ def test_steps_under_nohup_keep_the_lock_of_a_script_that_was_killed_in_wait(on_
 def test_a_service_under_nohup_outlives_a_killed_script_without_the_lock(store):
     script = start(store, f"nohup {write_step(store, 'service')} >/dev/null 2>&1 & {write_step(store)}")
     service, waiter = pid_in(store, "service.pid"), store.next_holder_sees(pid_in(store, "step.pid"))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and alive(service)
     wait_until(lambda: f"process {service} (sleep) goes on without the lock" in script.err, what="the service is named")
     os.kill(service, signal.SIGKILL)
 
 
+@pytest.mark.deep
 def test_a_step_that_tidies_up_keeps_the_lock_when_systemd_stops_the_script(store):
     script = start(store, write_step(store, first="trap '' TERM"), f"--ttl {3 * SLOW}")
     step = pid_in(store, "step.pid")
     waiter = store.next_holder_sees(step)
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(store, script)
     os.symlink("/bin/sh", f"{store.directory}/systemd")
     store.start_program("./systemd", "-c", f"kill {script.pid} {shells.keeper(store)} {step}; read x", stdin=subprocess.PIPE)
     assert (waiter.wait(), waiter.out) == (0, "") and "without the lock" not in script.err
 
 
+@pytest.mark.deep
 def test_a_run_within_the_script_gets_one_signal_and_frees_its_own_lock(store, signal_log):
     script = start(store, "klock run --ttl 10m inner " + " ".join(signal_log.command), f"--ttl {3 * SLOW}")
     command = signal_log.wait_ready()
@@ -581,7 +568,7 @@ def test_a_step_that_ignores_the_hang_up_of_an_interactive_shell_keeps_the_lock(
     script = on_local.start_program("bash", "--norc", "-ic", text, env=shells.environment(on_local), start_new_session=True)
     step = pid_in(on_local, "step.pid")
     waiter = on_local.next_holder_sees(step)
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     script.send(signal.SIGHUP)
     script.wait()
     assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
@@ -589,6 +576,7 @@ def test_a_step_that_ignores_the_hang_up_of_an_interactive_shell_keeps_the_lock(
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
+@pytest.mark.deep
 def test_a_hold_for_an_init_ends_without_killing_its_services(on_redis):
     """Process 1 here is called init, ignores TERM, and starts a service after the hold has begun."""
     need_mount_namespace()
@@ -610,13 +598,14 @@ def test_a_step_under_nohup_keeps_the_lock_if_the_hang_up_has_killed_its_parent_
     script = start(on_local, f"bash -c 'nohup {write_step(on_local)}; echo next'", start_new_session=True)
     step = pid_in(on_local, "step.pid")
     waiter = on_local.next_holder_sees(step)
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    shells.await_look(on_local, script)
     os.killpg(script.pid, signal.SIGHUP)
     assert holds_for(lambda: alive(step) and waiter.status is None, 0.5 * SLOW)
     os.kill(step, signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
+@pytest.mark.deep
 def test_a_trap_does_not_outlive_the_lease_if_steps_get_no_grace(on_redis, client):
     pathlib.Path(on_redis.directory, "quick.toml").write_text('kill-after = "0s"\n')
     script = start(on_redis, f"trap 'read -r x' TERM; {write_step(on_redis)}", f"--config quick.toml --ttl {4 * SLOW}")

@@ -35,9 +35,3 @@ def test_a_script_is_no_orphan_of_its_own_if_its_parent_adopts_orphans(on_local)
     script = shells.start(on_local, f"{sys.executable} -c '{reaper}' bash -c '{text}'")
     wait_until(lambda: script.out and not shells.keepers(on_local), 10, "the keeper has ended")
     assert (shells.finish(script), script.err) == (0, "")
-
-
-@pytest.mark.parametrize("first, warns", [("klock acquire -s n >/dev/null", True), ('eval "$(klock acquire -s n)"', False), (":", False)])
-def test_a_helper_that_releases_its_callers_hold_in_place_of_its_own_is_told(on_local, first, warns):
-    done = shells.run(on_local, f"""eval "$(klock acquire -s n)"; sh -c '{first}; klock release n; :'; :""")
-    assert ("ends the hold of the script's caller" in done.err, bool(done.err)) == (warns, warns)

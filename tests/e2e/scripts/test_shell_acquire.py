@@ -101,6 +101,7 @@ def test_failure_in_fish(store):
         assert (script.status, script.out) == (75, ""), text
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("words, status", [
     ("", 64), ("''", 64), ("a b", 64), ("'a b'", 64), ("--bogus n", 64), ("-w x n", 64), ("--slots 0 n", 64),
     ("-s --slots 2 n", 64), ("-n -E 0 n", 64), ("--slots 10001 n", 64), ("--shell tcsh n", 64), ("--pid 0 n", 64), ("--pid 4194305 n", 64),

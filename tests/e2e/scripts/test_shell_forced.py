@@ -36,6 +36,7 @@ def test_an_interactive_shell_is_hung_up(on_local, shell, how):
 
 
 @pytest.mark.parametrize("trap", ["''", pytest.param("true", marks=pytest.mark.deep)])
+@pytest.mark.deep
 def test_a_shell_that_goes_on_is_killed(on_local, trap):
     script = shells.start(on_local, f'trap {trap} TERM HUP; eval "$(klock acquire --ttl 900ms n)" || exit; echo up;'
                                     " while :; do sleep 0.05; done")

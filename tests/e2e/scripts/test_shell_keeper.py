@@ -8,9 +8,9 @@ import time
 import pytest
 from support import shells
 from support.proc import SLOW, alive, children, guard_of, holds_for, memory_of, process, wait_until, wipe_out
+from support.users import needs_root
 
 SHORT_TTL = 0.6 * SLOW
-
 
 
 def telling(klock, words, trap="TERM"):
@@ -193,6 +193,7 @@ def test_forced_release_signals_the_shell(store):
     assert store.is_free("n")
 
 
+@pytest.mark.deep
 def test_forced_release_never_overlaps_with_the_shell(store):
     """A shell that traps the signal keeps the lock during its time to clean up."""
     script = shells.start(store, f"trap 'true' TERM; eval \"$(klock acquire --ttl {1.5 * SLOW} n)\" || exit; echo up;"
@@ -229,6 +230,7 @@ def test_release_ends_the_keeper_and_signals_nobody(store):  # needs the stores'
     assert "told" not in script.out and script.err == ""
 
 
+@needs_root
 def test_stale_means_shell_and_keeper(on_redis):
     script = shells.hold(on_redis, f"--ttl 60s {on_redis.mark}")
     pid = shells.keeper(on_redis)
@@ -244,6 +246,7 @@ def test_stale_means_shell_and_keeper(on_redis):
     assert on_redis.is_free(on_redis.mark)
 
 
+@needs_root
 def test_stale_sees_what_was_started_under_an_earlier_hold(on_redis):
     """Its KLOCK_TOKEN is the second lock's by then; KLOCK_HELD has both."""
     script = shells.start(on_redis, 'eval "$(klock acquire --ttl 60s $KLOCK_TEST_MARK)";'
@@ -289,6 +292,7 @@ def test_idle_keeper_costs_nothing(store):
     assert shells.finish(script) == 0
 
 
+@pytest.mark.deep
 def test_renewal_trouble_is_told_once_and_when_it_is_over(on_redis, redis):
     script = shells.hold(on_redis, "--ttl 15s n")
     redis.freeze()

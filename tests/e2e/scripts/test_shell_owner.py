@@ -8,6 +8,7 @@ import sys
 import pytest
 from support import shells
 from support.proc import wait_until
+from support.users import needs_root
 
 BETWEEN = ["timeout 600 klock acquire {}", "env nice timeout 600 klock acquire {} || true", "echo {} | xargs klock acquire",
            "klock acquire {} | cat", "timeout 600 klock acquire {} | cat | grep .; true", "sh -c 'klock acquire {}; true'",
@@ -129,76 +130,12 @@ def test_a_script_that_catches_only_the_messages_owns_the_hold(on_local, shell):
     assert shells.finish(script) == 0
 
 
+@needs_root
 @pytest.mark.parametrize("shell", shells.POSIX)
 def test_text_from_the_entry_script_of_a_container_warns(on_redis, shell):
     container = "unshare --pid --fork --mount-proc sh -c 'klock acquire n; exit'"
     script = shells.run(on_redis, f'l=$({container}) && eval "$l"', shell)
     assert script.status == 0 and "ends with a process of another container" in script.err
-
-
-@pytest.mark.parametrize("through, end, warns", [
-    ("setsid -w", "exec setsid true", True), ("", "exec setsid true", False), ("setsid -w", "exec setsid -w true", False),
-    ("setsid -w", "klock release n; exec setsid true", False)])
-def test_a_script_whose_setsid_will_fork_gets_a_warning(on_local, through, end, warns):
-    done = shells.run(on_local, f"""{through} sh -c 'lock=$(klock acquire n) && eval "$lock"; {end}'; exit""")
-    assert done.status == 0 and ("write setsid -w" in done.err) == warns
-
-
-@pytest.mark.parametrize("text, call, warns", [("", "sh wrap acquire n >/dev/null", True), ("exec", "sh wrap acquire n >/dev/null", False),
-                                               ("", 'eval "$(sh wrap acquire n)"', False)])
-def test_a_wrapper_that_passes_on_its_arguments_gets_a_warning(on_local, text, call, warns):
-    done = shells.run(on_local, f"""echo '{text} klock "$@"' >wrap; {call}; :""")
-    assert (done.status, "the hold ends at once" in done.err) == (0, warns)
-
-
-@pytest.mark.parametrize("wrapper", ["""sh -c 'klock "$@"; exit $?' -""", """perl -e 'system "klock", @ARGV'"""])
-def test_any_wrapper_that_would_own_the_hold_gets_a_warning(on_local, wrapper):
-    assert "the hold ends at once" in shells.run(on_local, f"{wrapper} acquire n >text; :").err
-    assert shells.run(on_local, f'eval "$({wrapper} acquire n)"; :').err == ""
-
-
-def test_a_shell_that_only_acquires_gets_a_warning(on_local):
-    done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
-    assert "the hold ends at once" in done.err
-
-
-@pytest.mark.parametrize("text, warns", [("cd . && klock acquire n", True), ("set -e\nklock acquire n\n", True), ("klock acquire n\n:", False),
-                                         ("klock acquire n || { echo busy >&2; exit 1; }", True),
-                                         ("klock acquire n || { exit 1; }\n:", False)])
-def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
-    with open(f"{on_local.directory}/take", "w") as file:
-        file.write(text)
-    done = shells.run(on_local, "perl -e 'print `dash take`'; :")
-    assert "KLOCK_TOKEN" in done.out and ("the hold ends at once" in done.err) == warns
-
-
-@pytest.mark.parametrize("rest, call, warns", [
-    ("exit", "take 2>&1 | tee log >&2", True), ("exit", "(take) || exit", True), ("exit\n  echo held", "x=$(take)", True),
-    ("{ echo busy >&2; exit 1; }", "take|cat", True), ("exit", "take || exit", False), ("exit", "(take; date) | cat", False),
-    ("exit\n  printf held", "take | cat", True), ("exit\n  LOCKED=1", "take | cat", True), ("exit\n  x=$(date)", "take | cat", False),
-    ("exit", "(take && date)", False), ("exit; date", "take | cat", False), ("exit; echo 1 >>count", "(take)", False)])
-def test_a_function_that_only_acquires_in_a_subshell_gets_a_warning(on_local, rest, call, warns):
-    done = shells.run(on_local, f'take() {{\n  lock=$(klock acquire n) && eval "$lock" || {rest}\n}}\n{call}\n:')
-    assert (done.status, "ends at once, with the subshell" in done.err, bool(done.err)) == (0, warns, warns)
-
-
-@pytest.mark.parametrize("text, warns", [
-    ("echo n | while read -r x; do TAKE; done", True), ("echo n | while read -r x; do TAKE; date; done", False),
-    ("echo n | while read -r x; do for y in n; do TAKE; done; date; done", False),
-    ("take() ( TAKE ); take", True), ("take() ( TAKE; date ); take", False), ('take() ( TAKE; echo "$(date)"; date ); take', False),
-    ("(umask 077; klock acquire n >token) || exit", True), ("(klock acquire -n n >token) && date", False),
-    ("timeout 60 sh -c 'until klock acquire -n n >token; do sleep 1; done'", True),
-    ("sh -c 'until klock acquire -n n >token; do sleep 1; done; date'", False)])
-def test_a_subshell_that_does_no_work_under_its_hold_gets_a_warning(on_local, text, warns):
-    done = shells.run(on_local, text.replace("TAKE", 'lock=$(klock acquire n) && eval "$lock" || exit') + "; :")
-    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)
-
-
-@pytest.mark.parametrize("shell", ["bash", "dash"])
-@pytest.mark.parametrize("text, words", [("cd /; klock acquire n", ""), ('until "$@"; do sleep 1; done', "klock acquire n")])
-def test_a_wrapper_that_changes_its_directory_or_retries_gets_a_warning(on_local, shell, text, words):
-    done = shells.run(on_local, f"echo '{text}' >wrapper; {shell} wrapper {words} >token; :")
-    assert "the hold ends at once" in done.err
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "zsh"])
@@ -207,37 +144,11 @@ def test_the_text_does_not_call_a_function_named_test(on_local, shell):
     assert (done.status, done.out, done.err) == (0, "", "")
 
 
-@pytest.mark.parametrize("line, warns", [
-    ('l=$(klock acquire n) && eval "$l"', True), ('eval "$(klock acquire n)"', True),
-    ('eval "$(klock acquire n)" || { echo busy >&2; exit 1; }', True), ('eval "$(klock acquire n)" && date', False),
-    ('eval "$(klock acquire n)" || { exit 1; }; { date; }', False)])
-def test_a_recipe_of_make_that_only_acquires_gets_a_warning(on_local, line, warns):
-    done = shells.run(on_local, 'cp /usr/bin/timeout make; ./make 100 sh -c "$LINE"', env={"LINE": line})
-    assert (done.status, "the hold ends at once" in done.err) == (0, warns)
+def test_a_function_in_parentheses_holds_the_lock_for_its_arguments(on_local):
+    done = shells.run(on_local, 'with_lock() ( lock=$(klock acquire n) && eval "$lock" || exit; eval "$@" ); with_lock "klock check n"')
+    assert (done.status, done.err) == (0, "")
 
 
-def test_a_relative_path_as_the_name_gets_a_warning_on_a_terminal(on_local):
-    line = "klock acquire --for 1s -s ./job.sh >/dev/null"
-    done = shells.run(on_local, f"{line}; script -qec '{line}' /dev/null")
-    assert "another path to the file is another lock" in done.out and done.err == ""
-
-
-@pytest.mark.parametrize("text, warns", [
-    ("(umask 077; klock acquire n >text) && date", True), ("(umask 077; klock acquire n >text || exit 1)", True),
-    ("(klock acquire n >text; date)", False), ("(cd .; klock acquire -n n >/dev/null; exit) && echo free", False),
-    ("sh -c 'if ! klock acquire -n n >/dev/null; then echo busy; exit 1; fi'", True),
-    ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; else date; fi'", False),
-    ("sh -c 'if ! klock acquire -n n >/dev/null; then exit 1; fi; if true; then date; fi'", False),
-    ('take() { l=$(klock acquire n) && eval "$l" || exit; echo "$(uname): held"; }; take | cat', True),
-    ('get() { l=$(klock acquire n) && eval "$l" || exit; echo "$(cat /dev/null)"; }; x=$(get)', False)])
-def test_a_helper_or_subshell_is_warned_only_if_it_does_no_work(on_local, text, warns):
-    done = shells.run(on_local, text + "; :")
-    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)
-
-
-@pytest.mark.parametrize("last, warns", [("klock acquire n >>job.env", True), ("klock acquire n >job.env || exit", True),
-                                         ("klock acquire --no-keeper n >job.env", False), ("klock acquire -n n >/dev/null", False),
-                                         ("klock acquire n >job.env; . ./job.env; date", False)])
-def test_a_step_of_a_workflow_that_ends_by_saving_the_text_gets_a_warning(on_local, last, warns):
-    done = shells.run(on_local, 'printf "set -e\\n%s\\n" "$LAST" >step; bash step; :', env={"LAST": last})
-    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)
+def test_verbose_names_the_owner(on_local):
+    done = shells.run(on_local, "lock=$(klock acquire -v n); :")
+    assert f"the hold ends with process {done.pid} (bash)" in done.err

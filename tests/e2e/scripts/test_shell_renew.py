@@ -28,6 +28,7 @@ def hold_by_run(klock, *options):
 
 
 @pytest.mark.parametrize("mode", ["", "-s", "--slots 2"])
+@pytest.mark.deep
 def test_keeper_leaves_the_longer_lease(on_redis, mode):
     script = shells.hold(on_redis, f"--ttl {SLOW} {mode} n")
     renew(on_redis, script.token, "60s")
@@ -45,6 +46,7 @@ def test_end_that_is_sooner_is_heard_by_those_who_wait(store, mode):
     assert store.run("run", "-n", "n", "true").status == 0
 
 
+@pytest.mark.deep
 def test_keeper_extends_when_the_longer_lease_nears_its_end(on_redis):
     script = shells.hold(on_redis, f"--ttl {SLOW} n")
     renew(on_redis, script.token, f"{1.5 * SLOW}s")
@@ -53,12 +55,14 @@ def test_keeper_extends_when_the_longer_lease_nears_its_end(on_redis):
     assert shells.finish(script) == 0
 
 
+@pytest.mark.deep
 def test_run_leaves_the_longer_lease(on_redis):
     holder = hold_by_run(on_redis, "--ttl", "2s")
     renew(on_redis, holder.token, "60s")
     assert holds_for(lambda: left(on_redis) > 50 and holder.status is None, 3)
 
 
+@pytest.mark.deep
 def test_shell_is_told_before_the_longer_lease_ends_and_not_sooner_than_it_must(on_redis, redis):
     script = shells.start(on_redis, f"trap 'exit 3' TERM; eval \"$(klock acquire --ttl {SLOW} n)\" || exit;"
                                     " echo up $KLOCK_TOKEN; while :; do read -t 0.05 line; done")

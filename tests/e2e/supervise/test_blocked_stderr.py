@@ -36,6 +36,7 @@ def test_a_run_obeys_a_forced_release_and_tells_all_later(on_redis, start_with_m
     assert job.wait() == 79 and len(messages) == 2 and "forced the release" in messages[1]
 
 
+@pytest.mark.deep
 def test_the_guard_stops_the_worker_of_a_klock_that_hangs_before_it_starts_a_keeper(redis, start_with_message):
     job, worker, _ = start_with_message("flock")
     job.popen.stdin.close()
@@ -44,6 +45,7 @@ def test_the_guard_stops_the_worker_of_a_klock_that_hangs_before_it_starts_a_kee
     wait_until(lambda: not alive(worker), 10, "the worker is stopped")
 
 
+@pytest.mark.deep
 def test_the_lease_of_a_descriptor_is_renewed_while_the_line_of_verbose_blocks(on_redis):
     reader, writer = os.pipe()
     os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))

@@ -71,6 +71,7 @@ def test_frozen_klock_loses_its_command_before_the_key_can_expire(on_redis, clie
     assert holder.wait() == 79 and "lost" in holder.err and "suspended" in holder.err
 
 
+@pytest.mark.deep
 def test_frozen_klock_with_a_stubborn_command(on_redis, client):
     holder = on_redis.hold("n", "--ttl", "3s", command=STUBBORN)
     os.kill(holder.pid, signal.SIGSTOP)
@@ -152,6 +153,7 @@ def test_silent_server_means_death_before_the_key_can_expire(on_redis, redis, cl
     redis.thaw()
 
 
+@pytest.mark.deep
 def test_silent_server_and_a_stubborn_command(on_redis, redis, client):
     holder = on_redis.hold("n", "--ttl", "3s", command=STUBBORN)
     pgid = holder.command
@@ -164,6 +166,7 @@ def test_silent_server_and_a_stubborn_command(on_redis, redis, client):
     redis.thaw()
 
 
+@pytest.mark.deep
 def test_server_that_is_back_in_time_disturbs_nothing(on_redis, redis, signal_log, client):  # R1
     ttl = 3 * SLOW
     holder = on_redis.start("run", "--ttl", f"{ttl}s", "n", "--", *signal_log.command)
@@ -223,6 +226,7 @@ def test_ended_again_and_again_at_any_moment(store, sections, number):
     sections.check()
 
 
+@pytest.mark.deep
 def test_frozen_guard_hides_the_end_of_the_command_for_a_while_only(every_store):
     holder = every_store.start("run", "--ttl", "3s", "n", "--", "sh", "-c", "echo up; read -r line; exit 3", stdin=subprocess.PIPE)
     wait_until(lambda: "up" in holder.out)

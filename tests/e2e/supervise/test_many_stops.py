@@ -6,7 +6,7 @@ import time
 
 import pytest
 from support import shells
-from support.proc import wait_until
+from support.proc import guard_of, wait_until
 
 pytestmark = pytest.mark.heavy
 
@@ -57,6 +57,22 @@ def test_a_job_that_starves_its_guard_does_not_outlive_its_lease(on_redis, redis
     command = os.pidfd_open(int(wait_until(lambda: job.out, what="the job runs")))
     end_ms = client.pipeline().execute_command("PEXPIRETIME", "klock:n").client_pause(600_000).execute()[0]
     death = times_of_death({command: "n"})["n"]
+    redis.kill()
+    assert job.wait(30) == 79 and death < end_ms / 1000
+
+
+@pytest.mark.parametrize("options", [[], ["--tree"]])
+def test_a_guard_that_is_held_up_after_its_first_search_kills_in_time(on_redis, redis, client, options):
+    """The search for processes that refuse signals is the second one, and calls kill(2) for each process."""
+    work = 'trap "" TERM; for i in $(seq 60); do sleep 1000 & done; echo $$; wait'
+    job = on_redis.start_program(on_redis.path, "run", "--ttl", "9", *options, "n", "-c", work)
+    command = os.pidfd_open(int(wait_until(lambda: job.out, what="the job runs")))
+    tracer = on_redis.start_program("strace", "-o", "/dev/null", "-e", "inject=kill:delay_exit=100ms",
+                                    "-p", str(guard_of(job.pid)))
+    wait_until(lambda: "attached" in tracer.err, what="the guard is slow")
+    end_ms = client.pipeline().execute_command("PEXPIRETIME", "klock:n").client_pause(600_000).execute()[0]
+    death = times_of_death({command: "n"})["n"]
+    tracer.popen.kill()
     redis.kill()
     assert job.wait(30) == 79 and death < end_ms / 1000
 

@@ -116,6 +116,7 @@ def test_lock_is_kept_until_the_command_is_dead(store):  # C6: the command dies 
     assert holder.wait() == 0
 
 
+@pytest.mark.deep
 def test_waits_however_long_the_command_takes_to_shut_down(store):
     holder = store.hold("n", "--ttl", "2s", command="trap 'sleep 4; exit 7' TERM; sleep 1000 & wait")
     holder.send(signal.SIGTERM)
@@ -141,6 +142,7 @@ def test_explicit_kill_after_bounds_a_forwarded_term_for_the_whole_group(store):
     assert store.is_free("n")
 
 
+@pytest.mark.deep
 def test_leftovers_of_a_forwarded_term_die_before_the_release(store):  # R63
     holder = store.hold("n", "--ttl", f"{1.5 * SLOW}", command=STUBBORN_CHILD + "trap 'exit 3' TERM; wait")
     command = holder.command

@@ -66,6 +66,7 @@ def test_ctrl_c_arrives_exactly_once_and_is_no_stop(store, terminal, signal_log)
     assert tty.exitstatus == 0
 
 
+@pytest.mark.deep
 def test_ctrl_c_arrives_once_when_klock_is_slower_than_its_command(on_local, terminal, signal_log):
     slowly = ["-D", "-o", "/dev/null", "-e", "inject=rt_sigpending:delay_enter=1s"]
     tty = terminal(on_local, "strace", *slowly, on_local.path, "run", "n", "--", *signal_log.command)
@@ -276,20 +277,6 @@ def test_a_hang_up_ends_a_step_in_another_group_before_the_release(on_local, she
                                " | xargs -r grep -s '^State:.[^ZX]'; true")
     tty.ptyproc.fileobj.close()
     assert (waiter.wait(), waiter.out) == (0, "")
-
-
-@pytest.mark.parametrize("text, goes_on", [("sleep 1000 & wait", True), ("sleep 1000; :", False),
-                                           ("setsid -fw sleep 1000", True), ("setsid -fw sleep 1000 2>/dev/null", True)])
-def test_ctrl_c_names_a_step_that_it_has_not_reached(on_local, shell, text, goes_on):
-    tty = shell(on_local)
-    tty.sendline(f"{on_local.path} run n sh -c '{text}'")
-    sleeps(on_local)
-    tty.sendintr()
-    tty.expect_exact("ready> ")
-    assert ("(sleep) goes on without the lock" in tty.before) == goes_on
-    assert ("(sleep) goes on without the lock" in on_local.run("log").out) == goes_on
-    for left in marked(on_local.mark):
-        os.kill(left.pid, signal.SIGKILL)
 
 
 def test_a_step_tidies_up_after_ctrl_c_before_the_release(on_local, shell):

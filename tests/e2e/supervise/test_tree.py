@@ -106,6 +106,7 @@ def test_lost_lease_stops_them_all(on_redis, client, then):
 
 
 @pytest.mark.parametrize("then", ["exec sleep 1000", "exit 0"])
+@pytest.mark.deep
 def test_no_daemon_outlives_the_lease_of_a_frozen_klock(on_redis, client, then):
     holder, daemons = hold_with_daemons(on_redis, "--ttl", f"{2 * SLOW}s", "-k", "0.2", traps=STUBBORN, then=then)
     os.kill(holder.pid, signal.SIGSTOP)
@@ -206,15 +207,6 @@ def test_a_hup_that_the_command_lives_through_spares_these_groups(on_local):
 def test_without_prctl_it_is_refused(on_local, deny):
     done = on_local.start_program(deny("prctl"), on_local.path, "run", "--tree", "n", "--", "echo", "ran")
     assert (done.wait(), done.out) == (71, "") and "prctl" in done.err and on_local.is_free("n")
-
-
-@pytest.mark.parametrize("line, warns", [
-    ("run n nohup setsid", True), ("flock -o f env setsid", True), ("run n setsid -f", False), ("flock f setsid -f", False),
-    ("run n env setsid unshare -f", True)])
-def test_a_setsid_that_forks_unasked_gets_a_warning(on_local, line, warns):
-    done = on_local.run(*line.split(), "sh", "-c", "until [ -e go ]; do sleep 0.01; done", start_new_session=True)
-    on_local.let("go")
-    assert done.status == 0 and ("goes on without the lock" in done.err if warns else done.err == "")
 
 
 def test_setsid_as_the_command_keeps_the_lock_and_the_status(store):

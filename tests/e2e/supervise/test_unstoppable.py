@@ -12,7 +12,7 @@ from support.mounts import after_mounts
 from support.proc import SLOW, alive, descendants, guard_of, holds_for, wait_until
 from support.runner import NOBODY, give_away
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can be two users")
+pytestmark = [pytest.mark.deep, pytest.mark.skipif(os.geteuid() != 0, reason="only root can be two users")]
 
 OTHER_USER = 65533
 TTL = ["--ttl", f"{2 * SLOW:g}s"]

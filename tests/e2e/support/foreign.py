@@ -44,7 +44,7 @@ def start_node(klock, servers, library, key="job", ttl=20000, attempts=1):
     list) on several."""
     modules = os.environ.get("KLOCK_NODE_MODULES", "")
     if not shutil.which("node") or not os.path.isdir(os.path.join(modules, library.split(",")[0])):
-        pytest.skip(f"KLOCK_NODE_MODULES names no folder with {library} (tests/run installs it)")
+        pytest.skip(f"KLOCK_NODE_MODULES names no folder with {library} (`tests/run deep` installs it)")
     ports = ",".join(str(server.port) for server in (servers if isinstance(servers, list) else [servers]))
     return klock.start_program("node", NODE_PROGRAM, library, ports, key, str(ttl), str(attempts),
                                env={"NODE_PATH": modules}, stdin=subprocess.PIPE)

@@ -33,7 +33,7 @@ class Host:
 
     def _move_in(self, klock, uid):
         klock.path = "/var/lib/work/klock"
-        klock.through = ["nsenter", f"--target={self._keeper.pid}", "--mount", f"--wd={self.work}", *become(uid)]
+        klock.through = ["nsenter", f"--target={self._keeper.pid}", "--mount", "--root", f"--wd={self.work}", *become(uid)]
         klock.env = {name: value for name, value in klock.env.items() if not name.startswith("XDG_")}
         klock.env.update(PATH="/var/lib/work:/usr/sbin:/usr/bin:/sbin:/bin", HOME=f"/var/lib/work/home{uid}")
         return klock

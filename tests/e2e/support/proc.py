@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Looks at processes through /proc, and waits for things with a deadline."""
+import contextlib
+import fcntl
 import os
 import re
 import signal
+import termios
 import time
 from typing import NamedTuple
 
@@ -126,6 +129,14 @@ def wipe_out(running):
     os.kill(running.pid, signal.SIGKILL)
     running.wait()
     wait_until(lambda: not alive(guard) and not alive(command), what="the command has died with its guard")
+
+
+def leave_terminal():
+    """klock behaves differently in the foreground of a terminal, so what we start must not inherit the user's. Ctrl-C still
+    reaches us. The leader of a session would hang the terminal up."""
+    if os.getsid(0) != os.getpid():
+        with contextlib.suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:
+            fcntl.ioctl(terminal, termios.TIOCNOTTY)
 
 
 def close_terminal(tty):

@@ -1,15 +1,19 @@
 # SPDX-License-Identifier: MIT
 """Runs klock: in a private environment, with its output in files, and everything it starts marked."""
+import contextlib
 import json
 import os
+import select
 import signal
 import subprocess
 import time
 
-from .proc import SLOW, command_of, descendants, is_frozen, marked, wait_until
+from .proc import SLOW, command_of, descendants, is_frozen, marked, process, wait_until
 
 
 NOBODY = 65534
+# For a test that waits for a renewal, or for the end of a lease. A holder survives a stall of a third of it.
+SHORT_LEASE = ("--ttl", f"{1.5 * SLOW:g}s")
 
 
 def lock_files(directory):
@@ -20,6 +24,12 @@ def lock_files(directory):
 def give_away(path):
     if os.geteuid() == 0:
         os.chown(path, NOBODY, NOBODY, follow_symlinks=False)
+
+
+def let_go(holder):
+    """Ends a run of Klock.hold()."""
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143, holder.err
 
 
 class Running:
@@ -81,12 +91,20 @@ class Running:
             wait_until(lambda: is_frozen(self.pid), what="it has stopped")
 
     def wait(self, timeout=10):
-        try:
-            self.popen.wait(timeout * SLOW)
-        except subprocess.TimeoutExpired:
-            raise AssertionError(f"{self.argv} still runs after {timeout * SLOW:g} s, with {descendants(self.pid)}; "
-                                 f"stderr: {self.err!r}") from None
+        assert self.ends_within(timeout), (f"{self.argv} still runs after {timeout * SLOW:g} s, with {descendants(self.pid)}; "
+                                           f"stderr: {self.err!r}")
         return self.status
+
+    def ends_within(self, timeout):
+        """Popen.wait() polls if it has a limit, and so notices the end up to twice as late as it comes."""
+        if self.status is None:
+            with contextlib.suppress(ProcessLookupError), open(os.pidfd_open(self.pid), "rb", buffering=0) as handle:
+                end = select.poll()
+                end.register(handle, select.POLLIN)
+                if not end.poll(1000 * timeout * SLOW):
+                    return False
+            self.popen.wait(timeout * SLOW)  # A tracer hears of the end before we do.
+        return True
 
     @staticmethod
     def _read(path):
@@ -178,13 +196,12 @@ class Klock:
         """Ends what still runs, as an administrator would: TERM to each klock."""
         for started in self.started:
             if started.status is None:
-                started.send(signal.SIGCONT)
+                # SIGCONT would discard the SIGSTOP that LeakSanitizer waits for in a klock that is exiting.
+                if getattr(process(started.pid), "state", None) == "T":
+                    started.send(signal.SIGCONT)
                 started.send(signal.SIGTERM)
         for started in self.started:
-            try:
-                started.popen.wait(8 * SLOW)
-            except subprocess.TimeoutExpired:
-                pass
+            started.ends_within(8)
 
     def leftovers(self):
         return marked(self.mark)

@@ -10,9 +10,11 @@ import threading
 import time
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from .ports import free_port
-from .proc import wait_until
+from .proc import is_frozen, wait_until
 
 
 class RedisServer:
@@ -46,7 +48,8 @@ class RedisServer:
         argv = ["setpriv", "--pdeathsig", "KILL", program, "--port", str(self.port), "--bind", "127.0.0.1",
                 "--unixsocket", self.socket, "--dir", self.directory, "--save", "", "--maxclients", "2000",
                 "--logfile", os.path.join(self.directory, "redis.log"), *self.options]
-        self.popen = subprocess.Popen(argv, stdin=subprocess.DEVNULL, env=self.env)
+        # In our process group a frozen server would be continued as soon as that group is orphaned.
+        self.popen = subprocess.Popen(argv, stdin=subprocess.DEVNULL, env=self.env, start_new_session=True)
         wait_until(self._answers, timeout=10, what="redis-server answers")
 
     def _answers(self):
@@ -66,10 +69,12 @@ class RedisServer:
             return "LOADING" in str(error)
 
     def client(self, **options):
-        return redis.Redis(port=self.port, decode_responses=True, **options)
+        # Since version 6, redis-py would repeat a failed command for seconds.
+        return redis.Redis("127.0.0.1", self.port, decode_responses=True, retry=Retry(NoBackoff(), 0), **options)
 
     def freeze(self):
         self.popen.send_signal(signal.SIGSTOP)
+        wait_until(lambda: is_frozen(self.popen.pid), what="the server has stopped")
 
     def thaw(self):
         self.popen.send_signal(signal.SIGCONT)
@@ -115,7 +120,9 @@ class Monitor:
     def settle(self, server):
         """Waits until everything sent before now has been seen."""
         mark = f"TEST-MARK-{len(self.lines)}"
-        server.client().echo(mark)
+        with socket.create_connection(("127.0.0.1", server.port)) as plain:  # redis-py would send commands of its own first.
+            plain.sendall(f"ECHO {mark}\r\n".encode())
+            plain.recv(100)
         wait_until(lambda: any(mark in line for line in list(self.lines)), what="MONITOR caught up")
         return self.calls()
 

@@ -4,7 +4,7 @@ import os
 import signal
 import subprocess
 
-from .proc import marked, status_field, wait_until
+from .proc import alive, descendants, marked, memory_of, status_field, wait_until
 
 POSIX = {"bash": ["bash"], "dash": ["dash"], "zsh": ["zsh", "-f"], "mksh": ["mksh"], "ksh93": ["ksh93"]}
 FISH = ["fish", "--no-config"]
@@ -73,3 +73,12 @@ def await_keeper_check(klock):
 
     before = sleeps()
     wait_until(lambda: sleeps() >= before + 3, 10, "the keeper has looked")
+
+
+def await_look(klock, script):
+    """Until the script has come to rest, and its keeper has seen what it waits for."""
+    def shows_its_wait(pid):
+        return not alive(pid) or memory_of(pid, "wchan") != b"0"
+
+    wait_until(lambda: all(map(shows_its_wait, [script.pid, *(p.pid for p in descendants(script.pid))])), what="the script sleeps")
+    await_keeper_check(klock)

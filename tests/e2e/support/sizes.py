@@ -4,5 +4,5 @@ import pytest
 
 
 def sizes(parameter, usual, heavy):
-    """A decorator: `parameter` is `usual` in tests/run, and `heavy` in tests/run deep."""
+    """A decorator: `parameter` is `usual` beside other tests, and `heavy` when the test runs alone."""
     return pytest.mark.parametrize(parameter, [usual, pytest.param(heavy, marks=pytest.mark.heavy)])

@@ -49,7 +49,14 @@ TEST(Claims, DescribesThisProcess) {
   }
 }
 
-TEST(Claims, OnlyAProcessOfThisBootAndNamespaceCanBeProvenDead) {
+class ProofOfDeath : public testing::Test {
+ protected:
+  void SetUp() override {
+    if (geteuid() != 0) GTEST_SKIP() << "only root can read the environment of every process";
+  }
+};
+
+TEST_F(ProofOfDeath, OnlyAProcessOfThisBootAndNamespaceCanBeProvenDead) {
   const ProcessInfo gone = somebody_gone();
   EXPECT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
   ProcessInfo elsewhere = gone;
@@ -61,7 +68,7 @@ TEST(Claims, OnlyAProcessOfThisBootAndNamespaceCanBeProvenDead) {
   EXPECT_FALSE(provably_dead(describe_self("x", ""), "no-such-lock", "0123456789ab"));
 }
 
-TEST(Claims, WhoCannotLookProvesNothing) {
+TEST_F(ProofOfDeath, WhoCannotLookProvesNothing) {
   const ProcessInfo gone = somebody_gone();
   ASSERT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
   const pid_t without_descriptors = fork();
@@ -75,7 +82,7 @@ TEST(Claims, WhoCannotLookProvesNothing) {
   EXPECT_EQ(status, 0);
 }
 
-TEST(Claims, ADescendantWithTheTokenKeepsAHoldAlive) {
+TEST_F(ProofOfDeath, ADescendantWithTheTokenKeepsAHoldAlive) {
   const ProcessInfo who = somebody_gone();
   for (const char* variable : {"KLOCK_TOKEN=feedfacefeed0000", "KLOCK_HELD=123412341234 feedfacefeed0000"}) {
     const pid_t orphan = fork();
@@ -95,7 +102,7 @@ TEST(Claims, ADescendantWithTheTokenKeepsAHoldAlive) {
   }
 }
 
-TEST(Claims, AProcessThatMarksAHoldKeepsItAlive) {
+TEST_F(ProofOfDeath, AProcessThatMarksAHoldKeepsItAlive) {
   const ProcessInfo who = somebody_gone();
   const std::string id = random_hex128().value().substr(0, 12);  // /proc shows the marks of other tests too
   EXPECT_TRUE(provably_dead(who, "no-such-lock", id));

@@ -16,22 +16,28 @@ using namespace std::chrono_literals;
 using test::FakeSession;
 using test::no_news;
 
+// This sets the pace of the renewals. The leases last for an hour, unless a test is about their end.
 constexpr Duration k_ttl = 120ms;
 
 Result<Renewal> renewed(Instant, Interrupt) {
-  return Renewed{.deadline = BootClock::now() + k_ttl};
+  return Renewed{.deadline = BootClock::now() + 1h};
 }
 Result<Renewal> away(Instant, Interrupt) {
   return failure(ErrorKind::unreachable, "away");
 }
 
+Result<Wake> news(Instant, Interrupt) {
+  return Wake::changed;
+}
+
 class RenewerTest : public testing::Test {
  protected:
-  void SetUp() override { session.wakes = {no_news}; }
+  // News brings about the first renewal.
+  void SetUp() override { session.wakes = {news, no_news}; }
 
-  std::unique_ptr<Renewer> start() {
+  std::unique_ptr<Renewer> start(Duration lease = 1h) {
     const Instant now = BootClock::now();
-    auto renewer = std::make_unique<Renewer>(session, Lease{now, now + k_ttl, 1}, k_ttl,
+    auto renewer = std::make_unique<Renewer>(session, Lease{now, now + lease, 1}, k_ttl,
                                              [this](Instant) { ++extended; });
     EXPECT_TRUE(renewer->start());
     return renewer;
@@ -69,6 +75,7 @@ TEST_F(RenewerTest, RenewsAgainAndAgain) {
 }
 
 TEST_F(RenewerTest, AfterASlowAnswerTheFirstRenewalIsDueAtOnce) {
+  session.wakes = {no_news};
   session.renewals = {renewed};
   const Instant now = BootClock::now();
   Renewer renewer(session, Lease{now, now + 15s, 1}, 30s, [this](Instant) { ++extended; });
@@ -79,10 +86,7 @@ TEST_F(RenewerTest, AfterASlowAnswerTheFirstRenewalIsDueAtOnce) {
   EXPECT_EQ(extended, 1);
 }
 
-// Its own suite, as this test need not run alone.
-using SlowRenewal = RenewerTest;
-
-TEST_F(SlowRenewal, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
+TEST_F(RenewerTest, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
   for (const ErrorKind kind : {ErrorKind::not_ready, ErrorKind::unreachable}) {
     constexpr Duration k_long_ttl = 1h;
     Instant failed_at;
@@ -109,7 +113,7 @@ TEST_F(SlowRenewal, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
   }
 }
 
-TEST_F(SlowRenewal, ANewTryBeginsAfterTheLongestOutageThatTheWorkSurvives) {
+TEST_F(RenewerTest, ANewTryBeginsAfterTheLongestOutageThatTheWorkSurvives) {
   constexpr Duration k_long_ttl = 1h;
   constexpr Duration k_stop_margin = 5min;
   Instant limit;
@@ -130,7 +134,7 @@ TEST_F(SlowRenewal, ANewTryBeginsAfterTheLongestOutageThatTheWorkSurvives) {
 TEST_F(RenewerTest, TroubleThatPassesIsNotReportedToWhomOnlyTheEndMatters) {
   session.renewals = {renewed, away, renewed, [](Instant, Interrupt) { return Gone{}; }};
   const Instant now = BootClock::now();
-  Renewer renewer(session, Lease{now, now + k_ttl, 1}, k_ttl, [](Instant) {});
+  Renewer renewer(session, Lease{now, now + 1h, 1}, k_ttl, [](Instant) {});
   renewer.report_ends_only();
   ASSERT_TRUE(renewer.start());
   const auto events = events_until<Lost>(renewer);
@@ -157,11 +161,11 @@ TEST_F(RenewerTest, AFailedRenewalIsNoLoss) {
 TEST_F(RenewerTest, TroubleThatLastsIsLossAtTheDeadline) {
   session.renewals = {away};
   const Instant begun = BootClock::now();
-  const auto renewer = start();
+  const auto renewer = start(2s);
   const auto events = events_until<Lost>(*renewer);
   ASSERT_EQ(events.size(), 2u);
-  EXPECT_GE(BootClock::now() - begun, k_ttl);
-  EXPECT_LT(BootClock::now() - begun, k_ttl + 1s);
+  EXPECT_GE(BootClock::now() - begun, 2s);
+  EXPECT_LT(BootClock::now() - begun, 3s);
   EXPECT_GE(session.count("renew"), 2u);
 }
 
@@ -184,9 +188,9 @@ TEST_F(RenewerTest, NotMineIsLossAtOnce) {
 }
 
 TEST_F(RenewerTest, PassesAnOrderToStopOn) {
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
+  session.wakes = {news};
   session.renewals = {[](Instant, Interrupt) -> Result<Renewal> {
-    return Renewed{.deadline = BootClock::now() + k_ttl, .stop = StopRequest{"root@a", "why"}};
+    return Renewed{.deadline = BootClock::now() + 1h, .stop = StopRequest{"root@a", "why"}};
   }};
   const auto renewer = start();
   const auto events = events_until<StopAsked>(*renewer);
@@ -200,7 +204,7 @@ TEST_F(RenewerTest, ASuspensionLongerThanTheLeaseIsNoticedBeforeAnythingIsSent) 
     return Wake::timeout;
   }};
   session.renewals = {renewed};
-  const auto renewer = start();
+  const auto renewer = start(k_ttl);
   const auto events = events_until<Lost>(*renewer);
   ASSERT_EQ(events.size(), 1u);
   EXPECT_NE(std::get<Lost>(events[0]).why.find("suspended"), std::string::npos);
@@ -210,10 +214,11 @@ TEST_F(RenewerTest, ASuspensionLongerThanTheLeaseIsNoticedBeforeAnythingIsSent) 
 TEST_F(RenewerTest, FailingWaitsDoNotMakeItSpin) {
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return failure(ErrorKind::unreachable, "cut"); }};
   session.renewals = {renewed};
+  const Instant begun = BootClock::now();
   const auto renewer = start();
   poll(nullptr, 0, 300);
   renewer->stop();
-  EXPECT_LE(session.count("renew"), 15u);
+  EXPECT_LE(session.count("renew"), static_cast<std::size_t>((BootClock::now() - begun) / 20ms));
 }
 
 }  // namespace

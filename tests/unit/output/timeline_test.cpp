@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-#include "output/timeline.hpp"
+#include "output/log/timeline.hpp"
 
-#include "output/event_text.hpp"
+#include "output/log/event_text.hpp"
 
 #include <gtest/gtest.h>
 

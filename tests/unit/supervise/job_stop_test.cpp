@@ -144,13 +144,13 @@ TEST(Deadline, HoldsThoughMainIsFrozen) {
 }
 
 TEST(Deadline, MovesWhenExtended) {
-  DrivenJob job({"lease=300", "renew=1", "kill_after=100"}, shell("sleep 1.2; exit 4"));
+  DrivenJob job({"lease=1500", "renew=1", "kill_after=100"}, shell("sleep 3; exit 4"));
   EXPECT_EQ(job.exit_code(), 4);
   EXPECT_EQ(job.ended_cause(), cause(StopCause::none));
 }
 
 TEST(Deadline, OnlyWarnsWhenToldSo) {
-  DrivenJob job({"lease=200", "warn=1"}, shell("sleep 0.6; exit 4"));
+  DrivenJob job({"lease=1000", "warn=1"}, shell("sleep 1.5; exit 4"));
   EXPECT_EQ(job.exit_code(), 4);
 }
 

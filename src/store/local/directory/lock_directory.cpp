@@ -141,6 +141,19 @@ Result<bool> LockDirectory::check() const {
   return true;
 }
 
+Status LockDirectory::check_writable(const std::string& key) const {
+  KLOCK_TRY(exists, check());
+  if (!exists) {
+    KLOCK_CHECK(check_parent());
+    // create() makes the parent of a default directory too.
+    if (may_access(parent(), W_OK | X_OK) || (errno == ENOENT && ours_alone_ && geteuid() == 0)) return {};
+    return cannot_create(errno);
+  }
+  const std::string file = file_path(key);
+  if (may_access(file, R_OK | W_OK) || (errno == ENOENT && may_access(path_, W_OK | X_OK))) return {};
+  return path_failure("cannot open", file, errno);
+}
+
 std::string LockDirectory::parent() const {
   return path_.substr(0, std::max<std::size_t>(path_.rfind('/'), 1));
 }
@@ -162,7 +175,11 @@ Status LockDirectory::create() const {
   KLOCK_CHECK(check_parent());
   if (ours_alone_) make_directory(parent(), 0755);  // a minimal container has no /run/lock
   if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent()))) return {};
-  auto failed = path_failure("cannot create the lock directory", path_, errno);
+  return cannot_create(errno);
+}
+
+Unexpected<Error> LockDirectory::cannot_create(int code) const {
+  auto failed = path_failure("cannot create the lock directory", path_, code);
   if (const auto advice = advice_to_create(); !advice.empty()) failed.error.hint = advice;
   return failed;
 }

@@ -40,6 +40,10 @@ class LockDirectory {
   // missing.
   Result<bool> check() const;
 
+  // Checks that we may write the lock file of `key`, or create it and the directory. Creates nothing. Errors:
+  // refused, system.
+  Status check_writable(const std::string& key) const;
+
   // For a directory that does not exist yet: checks the file system of its parent. Errors: refused.
   Status check_parent() const;
 
@@ -48,6 +52,7 @@ class LockDirectory {
 
  private:
   Status create() const;
+  Unexpected<Error> cannot_create(int code) const;
   Status check_owner() const;
 
   std::string path_;

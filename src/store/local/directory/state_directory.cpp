@@ -2,8 +2,6 @@
 #include "store/local/directory/state_directory.hpp"
 
 #include "store/local/directory/access.hpp"
-#include "util/account.hpp"
-#include "util/files/same_inode.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -12,27 +10,14 @@
 #include <cstdlib>
 
 namespace klock {
-namespace {
-
-constexpr char k_below_home[] = "/.local/state/klock";
-
-}  // namespace
 
 std::string state_directory() {
   if (geteuid() == 0) return "/var/lib/klock";
   const char* state = std::getenv("XDG_STATE_HOME");
   if (state != nullptr && state[0] == '/') return std::string(state) + "/klock";
   const char* home = std::getenv("HOME");
-  if (home != nullptr && home[0] == '/') return std::string(home) + k_below_home;
+  if (home != nullptr && home[0] == '/') return std::string(home) + "/.local/state/klock";
   return {};
-}
-
-std::string unread_state(const std::string& part) {
-  if (geteuid() == 0) return {};
-  const std::string usual = account_of(geteuid()).home + k_below_home + part;
-  struct stat theirs {};
-  if (stat(usual.c_str(), &theirs) != 0) return {};
-  return is_same_inode(theirs, state_directory() + part) ? "" : usual;
 }
 
 bool make_private_directories(const std::string& path) {

@@ -10,10 +10,6 @@ namespace klock {
 // users. Returns "" if neither XDG_STATE_HOME nor HOME is an absolute path.
 std::string state_directory();
 
-// Returns the path of `part`, such as "/once", below the state directory of the home that /etc/passwd names,
-// if it exists and state_directory() leads elsewhere. Otherwise returns "".
-std::string unread_state(const std::string& part);
-
 // Creates the directory `path` for this user alone, and its missing parents. On false, errno has the reason.
 bool make_private_directories(const std::string& path);
 

@@ -6,7 +6,6 @@
 #include "store/local/history/open_holds.hpp"
 #include "util/files/line_file.hpp"
 #include "util/interrupt.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <fcntl.h>
@@ -49,31 +48,9 @@ off_t size_of(const Fd& file) {
   return file && fstat(file.get(), &facts) == 0 ? facts.st_size : 0;
 }
 
-// The text that the line of an event contains if its name begins with `name_start`.
-std::string start_of_name_member(const std::string& name_start) {
-  JsonText object;
-  object.add("name", name_start);
-  const std::string json = in_ascii(object.take());
-  return json.substr(1, json.size() - 3);  // without the braces and the last quote
-}
-
-// Appends those of the whole `lines` to `found` that contain `part`.
-void add_lines_with(std::string_view part, std::string_view lines, std::string& found) {
-  while (!part.empty()) {
-    const auto* hit = static_cast<const char*>(memmem(lines.data(), lines.size(), part.data(), part.size()));
-    if (hit == nullptr) return;
-    lines.remove_prefix(lines.rfind('\n', static_cast<std::size_t>(hit - lines.data())) + 1);
-    const std::size_t size = lines.find('\n') + 1;
-    found += lines.substr(0, size);
-    lines.remove_prefix(size);
-  }
-  found += lines;
-}
-
-// Reads the whole lines that contain `part` from `offset` on, but only within the last k_most_read bytes, and
+// Reads the whole lines from `offset` on, but only within the last k_most_read bytes, and
 // advances `offset`.
-Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string& path,
-                               std::string_view part = {}) {
+Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string& path) {
   constexpr std::size_t k_block = 65536;
   std::string found;
   if (!file) return found;
@@ -88,7 +65,7 @@ Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string&
     text.resize(before + static_cast<std::size_t>(got));
     if (text.find('\n', before) == text.npos) continue;
     const std::size_t whole = text.rfind('\n') + 1;
-    add_lines_with(part, std::string_view(text).substr(0, whole), found);
+    found.append(text, 0, whole);
     text.erase(0, whole);
     offset += static_cast<off_t>(whole);
   }
@@ -208,7 +185,7 @@ bool EventFile::takes_events() const {
   return opened && has_room(opened->file);
 }
 
-Result<std::string> EventFile::lines_from(std::string& position, std::string_view part) const {
+Result<std::string> EventFile::lines_from(std::string& position) const {
   std::string lines;
   if (file_.path().empty()) return lines;
   Fd current;
@@ -232,10 +209,10 @@ Result<std::string> EventFile::lines_from(std::string& position, std::string_vie
   const bool was_truncated = !goes_on && from.file == to.file && head_of(last, from.offset) <= from.head;
   if (!goes_on && !was_truncated && current) {
     off_t start = from.is_in(last) ? from.offset : 0;
-    KLOCK_TRY(older, read_lines(last, start, file_.path() + ".1", part));
+    KLOCK_TRY(older, read_lines(last, start, file_.path() + ".1"));
     lines = std::move(older);
   }
-  KLOCK_TRY(newer, read_lines(newest, to.offset, file_.path(), part));
+  KLOCK_TRY(newer, read_lines(newest, to.offset, file_.path()));
   position = std::to_string(to.file) + ":" + std::to_string(to.offset) + ":" + head_of(newest, to.offset);
   return lines + newer;
 }
@@ -260,8 +237,7 @@ Fd EventFile::lock() const {
 Result<EventPage> EventFile::read(const EventQuery& query) const {
   EventPage page;
   page.position = query.position;
-  KLOCK_TRY(lines, lines_from(page.position,
-                              query.name_start.empty() ? "" : start_of_name_member(query.name_start)));
+  KLOCK_TRY(lines, lines_from(page.position));
   add_events(lines, query.since_wall_ms, page.events);
   const auto first = parse_event(std::string_view(lines).substr(0, lines.find('\n')));
   page.may_be_cut = std::ssize(lines) >= k_largest_log && (!first || first->wall_ms() > query.since_wall_ms);

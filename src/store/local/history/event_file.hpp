@@ -41,8 +41,8 @@ class EventFile {
 
  private:
   void make_room(const Fd& file) const;
-  // Returns the whole lines that contain `part` from `position` on, and advances `position`.
-  Result<std::string> lines_from(std::string& position, std::string_view part = {}) const;
+  // Returns the whole lines from `position` on, and advances `position`.
+  Result<std::string> lines_from(std::string& position) const;
 
   StateFile file_;
 };

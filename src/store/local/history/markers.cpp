@@ -37,6 +37,7 @@ struct Entry {
   Marker marker;
   bool is_json = false;
   bool trusted = false;  // the file belongs to this user or to root
+  std::string lock_key;
 };
 
 // nullopt: there is no such file.
@@ -51,7 +52,8 @@ Result<std::optional<Entry>> read_entry(const std::string& path) {
   return Entry{object.number("until_ms"),
                {object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
                object.is_object(),
-               is_trusted(info)};
+               is_trusted(info),
+               object.text("lock")};
 }
 
 std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who) {
@@ -97,6 +99,13 @@ Markers::Markers(const std::string& chosen)
   if (!in_lock_directory_ && !directory_.empty()) directory_ += "/once";
 }
 
+std::string Markers::place(const std::string& lock_key, const std::string& once_key, int number) const {
+  const std::string both = lock_key + '\n' + once_key;  // no lock name contains a newline
+  std::string name = lock_file_name(number == 0 ? both : both + '\n' + std::to_string(number));
+  name.resize(name.rfind('.'));
+  return directory_ + "/" + name.append(k_marker_suffix);
+}
+
 // The paths that a marker may have. In a sticky directory nobody can replace another user's marker, not even
 // an expired one, so there a marker has several possible paths.
 Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
@@ -106,13 +115,9 @@ Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
                    "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
   struct stat info {};
   const bool sticky = stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0;
-  const std::string both = lock_key + '\n' + once_key;  // no lock name contains a newline
   std::vector<std::string> paths;
-  for (int place = 0; place < (sticky ? k_sticky_places : 1); ++place) {
-    std::string name = lock_file_name(place == 0 ? both : both + '\n' + std::to_string(place));
-    name.resize(name.rfind('.'));
-    paths.push_back(directory_ + "/" + name.append(k_marker_suffix));
-  }
+  for (int number = 0; number < (sticky ? k_sticky_places : 1); ++number)
+    paths.push_back(place(lock_key, once_key, number));
   return paths;
 }
 
@@ -123,6 +128,7 @@ Result<std::optional<Marker>> Markers::find_at(const std::string& path, const st
   if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
   const std::int64_t left = entry->until_ms - wall_ms();
   if (left <= 0) return std::nullopt;
+  entry->marker.until_wall_ms = entry->until_ms;
   entry->marker.expires_in = Milliseconds(left);
   return std::move(entry->marker);
 }
@@ -132,6 +138,12 @@ Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const s
   for (const std::string& path : paths)
     if (auto found = find_at(path, once_key); !found || *found) return found;
   return std::nullopt;
+}
+
+// Every run asks. put() fills the places in order, and an unused first place ends the search.
+std::optional<Pause> Markers::pause_of(const std::string& lock_key) const {
+  if (directory_.empty() || access(place(lock_key, k_pause_key, 0).c_str(), F_OK) != 0) return std::nullopt;
+  return find(lock_key, k_pause_key).value_or(std::nullopt);
 }
 
 // The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
@@ -190,6 +202,8 @@ void Markers::collect_garbage() const {
   collect_some_garbage(directory_, is_marker, [&](const std::string& name) {
     const std::string file = directory_ + "/" + name;
     const auto entry = read_entry(file).value_or(std::nullopt);
+    // pause_of() finds a later place only through the first.
+    if (entry && entry->marker.key == k_pause_key && pause_of(entry->lock_key)) return false;
     return entry && entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
   });
 }

@@ -25,6 +25,9 @@ class Markers {
   // markers (HOME is not set) is a system error.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
 
+  // A pause that cannot be read counts as none, because locks work without any place for markers.
+  std::optional<Pause> pause_of(const std::string& lock_key) const;
+
   // The marker is on disk when the call returns. Also removes some expired markers. Errors: as for find().
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const;
 
@@ -37,6 +40,7 @@ class Markers {
   std::optional<Finding> examine() const;
 
  private:
+  std::string place(const std::string& lock_key, const std::string& once_key, int number) const;
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;

@@ -154,12 +154,6 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
   return std::nullopt;
 }
 
-Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
-  return failure(ErrorKind::config,
-                 "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(ours),
-                 "every user of a lock must give the same --slots");
-}
-
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots) {
   std::vector<HolderIndex> taken;
   for (const Reservation& one : shared_reservations(file))

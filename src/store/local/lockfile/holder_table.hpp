@@ -36,7 +36,6 @@ bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIn
 // Locks a free holder index for a reader or a slot holder. Precondition: try_share() has succeeded. nullopt:
 // all slots are taken. Errors: config, if the lock is held with a different number of slots.
 Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots);
-Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
 // The slot that a slot holder with this holder index has.

@@ -69,6 +69,8 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
+  pause_ = local_->markers.pause_of(local_->claim.lock.key);
+  if (pause_ && place_.ticket) return Busy{.pause = pause_};
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
   if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);
   return result;
@@ -113,11 +115,13 @@ Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instan
   if (!file) return std::nullopt;
   KLOCK_CHECK(refuse_foreign(*file));
   auto step = admission_.join(*file);
-  if (step && *step == Step::busy) step = try_newcomer(*file, enqueue);
-  if (!step) {
+  const bool is_newcomer = step && *step == Step::busy;
+  if (is_newcomer && !pause_) step = try_newcomer(*file, enqueue);
+  if (!step || (is_newcomer && pause_)) {
     file.reset();
     tidy_up(local_->path);
-    return Unexpected(std::move(step).error());
+    KLOCK_CHECK(step);
+    return Attempt(Busy{.pause = pause_});
   }
   return after_newcomer_step(std::move(file), *step, enqueue, deadline, interrupt);
 }

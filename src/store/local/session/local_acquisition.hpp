@@ -47,6 +47,7 @@ class LocalAcquisition final : public Acquisition {
 
   const std::shared_ptr<const LocalClaim> local_;
   Admission admission_;
+  std::optional<Pause> pause_;  // as the current attempt has found it
   QueuePlace place_;
   bool goes_on_waiting_ = false;  // the `enqueue` of the current attempt
 };

@@ -267,6 +267,14 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"tables", tables_sql(), 3, judge_tables}};
 }
 
+std::vector<CatalogueCheck> access_checks() {
+  std::vector<CatalogueCheck> checks = catalogue_checks();
+  std::erase_if(checks, [](const CatalogueCheck& one) {
+    return one.judge != judge_permissions && one.judge != judge_publication;
+  });
+  return checks;
+}
+
 std::string has_written_since(const Row& before) {
   return "write_lsn - '0/0' > " + std::to_string(number_at(before, 1));
 }

@@ -20,6 +20,8 @@ struct CatalogueCheck {
 
 // The checks that need only one answer each. Their findings lack the subject.
 std::vector<CatalogueCheck> catalogue_checks();
+// Those of them in which a danger means that a run is refused.
+std::vector<CatalogueCheck> access_checks();
 
 // Asks a primary for its time and for the end of its write-ahead log.
 inline constexpr char k_log_position_sql[] =

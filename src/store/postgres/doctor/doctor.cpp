@@ -39,8 +39,8 @@ class Examination {
     const LoginFacts login = connection_.login_facts();
     findings_.push_back(judge_product(version[0]));
     findings_.push_back(judge_encryption(target_->url, login));
-    if (const Instant now = BootClock::now(); target_->url.hosts.size() > 1)
-      findings_.push_back(count_primaries(*target_, now + (deadline_ - now) / 2, interrupt_));
+    if (target_->url.hosts.size() > 1)
+      findings_.push_back(count_primaries(*target_, share_of(deadline_, 2), interrupt_));
     KLOCK_CHECK(check("pooler", "SELECT pg_backend_pid()", 1,
                       [&](const Row& row) { return judge_pooler(number_at(row, 0) != login.backend_pid); }));
     for (const CatalogueCheck& one : catalogue_checks())
@@ -49,6 +49,14 @@ class Examination {
     KLOCK_CHECK(check_contenders());
     KLOCK_CHECK(check_times(ttl));
     return std::move(findings_);
+  }
+
+  Status check_access() {
+    for (const CatalogueCheck& one : access_checks())
+      KLOCK_CHECK(check(one.subject, one.sql, one.columns, one.judge));
+    const auto danger = std::ranges::find(findings_, Severity::danger, &Finding::severity);
+    if (danger == findings_.end()) return {};
+    return failure(ErrorKind::refused, danger->what, danger->remedy);
   }
 
  private:
@@ -98,8 +106,7 @@ class Examination {
         std::ranges::count(findings_, Severity::danger, &Finding::severity) > 0)
       return {};
     const Result<Row> before = first_row(k_log_position_sql, 2);
-    const Instant now = BootClock::now();
-    findings_.push_back(try_contenders(target_, {now + (deadline_ - now) / 2, interrupt_}));
+    findings_.push_back(try_contenders(target_, {share_of(deadline_, 2), interrupt_}));
     if (!before) return {};
     await_standbys(*before);
     const CatalogueCheck clocks = check_of_slow_standby_clocks(*before);
@@ -180,6 +187,11 @@ class Examination {
 Result<std::vector<Finding>> Doctor::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(target, target_);
   return Examination(std::move(target), deadline, interrupt).run(ttl);
+}
+
+Status Doctor::check_access(const Claim&, Instant deadline) {
+  KLOCK_TRY(target, target_);
+  return Examination(std::move(target), deadline, {}).check_access();
 }
 
 }  // namespace klock::postgres

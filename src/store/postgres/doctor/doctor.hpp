@@ -16,6 +16,7 @@ class Doctor final : public Diagnostics {
   explicit Doctor(Result<std::shared_ptr<const Target>> target) : target_(std::move(target)) {}
 
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
+  Status check_access(const Claim& claim, Instant deadline) override;
 
  private:
   const Result<std::shared_ptr<const Target>> target_;

@@ -30,14 +30,18 @@ constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off; SET LOCAL client_
 constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
-// of finding the record changed. The timeout ends a statement that waits for a row after its client has gone.
-// A policy that hides rows would make a held lock look free; without row security it causes an error instead.
-std::string settings_for(Instant deadline) {
+// of finding the record changed. A policy that hides rows would make a held lock look free; without row
+// security it causes an error instead.
+constexpr char k_settings[] =
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0; "
+    "SET LOCAL row_security = off; SET LOCAL statement_timeout = 0";
+constexpr char k_read_write[] = "SET TRANSACTION READ WRITE";
+
+// The timeout ends a statement that waits for a row after its client has gone.
+Statement timeout_for(Instant deadline) {
   const auto left = std::chrono::ceil<Milliseconds>(std::max(deadline - BootClock::now(), Duration()));
-  return "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0; "
-         "SET LOCAL row_security = off; "
-         "SET LOCAL statement_timeout = " +
-         std::to_string((std::min(left, k_longest_timeout) + k_timeout_margin).count());
+  return set_local("statement_timeout",
+                   std::to_string((std::min(left, k_longest_timeout) + k_timeout_margin).count()));
 }
 
 enum Fact : std::size_t {
@@ -45,8 +49,10 @@ enum Fact : std::size_t {
   is_read_only,
   backend_pid,
   server_version,
+  started_us,
   schema_version,
-  most_connections  // only in the first read
+  most_connections,  // this and the next only in the first read
+  has_own_channel
 };
 
 constexpr char k_stored_version[] = "(SELECT max(version) FROM klock.version)";
@@ -61,6 +67,12 @@ constexpr char k_connection_limit[] =
     ", least(current_setting('max_connections')::int, "
     "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
     "(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
+
+constexpr char k_our_sessions[] =
+    " FROM pg_stat_get_activity(NULL) AS other, pg_stat_get_activity(pg_backend_pid()) AS own "
+    "WHERE other.application_name = 'klock' AND other.usesysid = own.usesysid";
+// The places of a pool all ask at about the same time.
+constexpr Duration k_count_life = Milliseconds(500);
 
 // The holds may be in a table that somebody has renamed for a moment. An empty table in its place would free
 // their locks.
@@ -79,18 +91,6 @@ void advise_on_rights(Error& refusal) {
   refusal.hint = is_policy ? k_no_row_security : k_rights_hint;
 }
 
-// The rows of `query` are the result of the last command but one. The cursor's name is random, because after
-// an error it may stay in a pooler's session.
-std::vector<Statement> through_cursor(const Statement& query) {
-  const std::string name = "klock_" + std::to_string(random_below(UINT64_MAX));
-  return {{"BEGIN"},
-          {"DECLARE " + name + " NO SCROLL CURSOR WITH HOLD FOR " + query.sql, query.values},
-          {"COMMIT"},
-          {"SET LOCAL statement_timeout = 0"},
-          {"FETCH ALL " + name},
-          {"CLOSE " + name}};
-}
-
 std::string plan_name(std::size_t index) {
   return "klock_" + std::to_string(index);
 }
@@ -104,7 +104,9 @@ void Database::allow_stale_reads(std::function<void(const Error&)> on_stale_read
 std::string Database::facts_with(std::string_view version) const {
   return std::string("SELECT ") + k_now_us + ", " +
          (shares_read_only_sessions_ ? k_is_set_up_read_only : k_is_read_only) +
-         ", pg_backend_pid(), current_setting('server_version_num'), " + std::string(version);
+         ", pg_backend_pid(), current_setting('server_version_num'), "
+         "(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, " +
+         std::string(version);
 }
 
 bool Database::may_prepare() const {
@@ -141,13 +143,16 @@ Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, 
   is_listening_ = is_listening();
   // A pooler would lend the listening session to other clients. Only a read shows whether there is one.
   const bool starts_listening =
-      !listens_for_.empty() && !is_listening_ && !is_pooled_ && connection_.is_open();
+      !listens_for_.empty() && !is_listening_ && !is_pooled_ && channel_ && connection_.is_open();
   if (!has_prepared()) prepared_.clear();
   for (Statement& statement : statements) statement = with_plan(std::move(statement));
   const char* const use_plans = prepared_.empty() ? "" : "; SET LOCAL plan_cache_mode = force_generic_plan";
-  statements.insert(statements.begin(), {settings_for(limits.deadline) + use_plans});
-  if (starts_listening)
-    statements.insert(statements.begin() + 1, {"LISTEN " + (k_channel_prefix + listens_for_)});
+  std::vector<Statement> queries{timeout_for(limits.deadline)};
+  if (starts_listening) std::ranges::move(listen_on(*channel_, listens_for_), std::back_inserter(queries));
+  // The mode of a transaction must be set before its first query.
+  statements.insert(statements.begin() + (statements.front().sql == k_read_write ? 1 : 0), queries.begin(),
+                    queries.end());
+  statements.insert(statements.begin(), {std::string(k_settings) + use_plans});
   sent_ = BootClock::now();
   if (!connection_.is_open()) connected_at_ = sent_;
   KLOCK_TRY(results, connection_.run(statements, limits.deadline, limits.interrupt));
@@ -223,15 +228,20 @@ Status Database::check_server(const Row& facts) {
 }
 
 Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits, Answer size) {
-  const std::string limit = max_connections_ ? "" : k_connection_limit;
+  const std::string first_facts =
+      max_connections_ ? "" : std::string(k_connection_limit) + ", " + k_has_own_channel;
   std::vector<Statement> statements = size == Answer::large ? through_cursor(query) : std::vector{query};
   if (has_prepared()) statements.insert(statements.begin(), Statement{k_lock_tables});
-  KLOCK_TRY(results, run_with_facts(k_stored_version + limit, std::move(statements), limits));
+  KLOCK_TRY(results, run_with_facts(k_stored_version + first_facts, std::move(statements), limits));
   if (size == Answer::large) results.pop_back();
   const Row& facts = results.front().at(0);
-  if (!max_connections_) max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
+  if (!max_connections_) {
+    max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
+    channel_ = facts.at(has_own_channel) == "t" ? Channel::own : Channel::common;
+  }
   lacks_schema_ = false;
-  return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now()};
+  return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now(),
+                  Time(number_at(facts, started_us))};
 }
 
 Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer size) {
@@ -257,11 +267,22 @@ Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer si
 }
 
 std::size_t Database::count_sessions(Limits limits) {
-  const Statement count{
-      "SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE application_name = 'klock' "
-      "AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid()))"};
-  const auto results = run_once({count}, limits);
-  return results ? static_cast<std::size_t>(number_at(results->back().at(0), 0)) : 0;
+  if (BootClock::now() < next_count_) return sessions_;
+  const auto results = run_once({Statement{std::string("SELECT count(*)") + k_our_sessions}}, limits);
+  sessions_ = results ? static_cast<std::size_t>(number_at(results->back().at(0), 0)) : 0;
+  next_count_ = BootClock::now() + k_count_life;
+  return sessions_;
+}
+
+// The server shows the last query of an idle session, and this query matches its own pattern.
+std::pair<std::size_t, std::size_t> Database::count_as_observer(Limits limits) {
+  const std::string counts =
+      "SELECT count(*), count(*) FILTER (WHERE other.query LIKE '%klock observer%' "
+      "AND other.backend_start < own.backend_start)";
+  const auto results = run_once({Statement{counts + k_our_sessions}}, limits);
+  if (!results) return {};
+  const Row& row = results->back().at(0);
+  return {static_cast<std::size_t>(number_at(row, 0)), static_cast<std::size_t>(number_at(row, 1))};
 }
 
 Status Database::check_version(Limits limits) {
@@ -272,7 +293,7 @@ Status Database::check_version(Limits limits) {
 // The read before has found the server writable. But a pooler may choose another session for the write, which
 // another client has left read-only.
 std::vector<Statement> Database::as_write(std::vector<Statement> statements) const {
-  if (is_pooled_) statements.insert(statements.begin(), Statement{"SET TRANSACTION READ WRITE"});
+  if (is_pooled_) statements.insert(statements.begin(), Statement{k_read_write});
   return statements;
 }
 
@@ -332,6 +353,10 @@ Result<Rows> Database::write_or_create(const Statement& statement, Commit commit
 void Database::forget_host() {
   disconnect();
   if (target_) (*target_)->first_host = 0;
+}
+
+void Database::listen_for(const std::string& id) {
+  if (std::exchange(listens_for_, id) != id) is_listening_ = false;
 }
 
 Result<Wake> Database::wait(Instant until, Interrupt interrupt) {

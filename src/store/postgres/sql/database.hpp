@@ -4,7 +4,7 @@
 // is safe to repeat. Notifications and prepared plans only save time, and are not used behind a pooler.
 #pragma once
 
-#include "store/postgres/sql/statement.hpp"
+#include "store/postgres/sql/fixed_text.hpp"
 #include "store/rules/driver/backend.hpp"
 
 #include <functional>
@@ -20,6 +20,7 @@ struct Snapshot {
   Time now{};
   Instant sent{};
   Instant received{};
+  Time up_since{};
 };
 
 // What make_target() has returned. With an error, each call of a Database fails with that error.
@@ -55,9 +56,10 @@ class Database {
   void allow_stale_reads(std::function<void(const Error&)> on_stale_read);
 
   // See rules::Backend. `id` consists of hexadecimal digits.
-  void listen_for(const std::string& id) { listens_for_ = id; }
+  void listen_for(const std::string& id);
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
+  bool is_connected() const { return connection_.is_open(); }
   void disconnect() { connection_.close(); }
   // Disconnects. The next login chooses the host as a new run would.
   void forget_host();
@@ -65,8 +67,11 @@ class Database {
   Instant connected_at() const { return connected_at_; }  // when the last login began
   // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.
   std::size_t max_connections() const { return max_connections_.value_or(0); }
-  // How many sessions of klock our role has, including this one. 0 after an error.
+  // How many sessions of klock our role has, including this one. 0 after an error. The number may be half a
+  // second old.
   std::size_t count_sessions(Limits limits);
+  // That number, and how many of those sessions are older than ours and have made this call last.
+  std::pair<std::size_t, std::size_t> count_as_observer(Limits limits);
 
  private:
   std::string facts_with(std::string_view version) const;
@@ -86,6 +91,7 @@ class Database {
   Connection connection_;
   std::function<void(const Error&)> on_stale_read_;
   std::string listens_for_;
+  std::optional<Channel> channel_;  // known once a read has found the tables
   bool is_listening_ = false;
   std::vector<std::string> prepared_;  // the SQL of the session's prepared statements
   bool can_prepare_ = true;
@@ -94,11 +100,10 @@ class Database {
   bool lacks_schema_ = false;               // as the last read has found
   std::optional<std::size_t> max_connections_;
   Instant connected_at_{};
+  std::size_t sessions_ = 0;
+  Instant next_count_{};
   Instant sent_{};
   Duration request_time_{};  // of the last request
 };
-
-// The channel on which the process of the entry `id` is woken. The payload is `id`.
-inline constexpr char k_channel_prefix[] = "klock_";
 
 }  // namespace klock::postgres

@@ -43,7 +43,8 @@ std::string insert_events(Values& values, const std::string& prefix, std::span<c
   }
   return "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT " + values(stored_key(prefix)) +
          ", nullif(at_us, '-')::bigint, " + text + ", uncounted FROM unnest(" + values.array(times) + ", " +
-         values.array(texts) + ", " + values.array(countings) + ") AS new (at_us, data, uncounted)";
+         values.array(texts) + ", " + values.array(countings) +
+         ") WITH ORDINALITY AS new (at_us, data, uncounted, place)";
 }
 
 Status record_event(Database& database, const std::string& prefix, Event event, Limits limits) {

@@ -12,7 +12,7 @@ namespace klock::postgres {
 inline constexpr std::size_t k_events_kept = 10'000;
 
 // An INSERT ... SELECT, to whose FROM the caller may add. `text` is the expression to store for the JSON in
-// `data`.
+// `data`. The column `place` numbers the events from 1.
 std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events,
                           const std::string& text = "data");
 

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/sql/records.hpp"
 
+#include "lease/jobs/job_record.hpp"
 #include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/jobs.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
 #include "util/random.hpp"
@@ -36,6 +38,10 @@ std::string select_headers(const std::string& condition) {
 std::string select_entries(const std::string& condition) {
   return "SELECT 'entry', lock, id, version, expires_us, data FROM klock.entries WHERE " + condition;
 }
+std::string select_pauses(const std::string& condition) {
+  return "SELECT 'pause', lock, '', 0, expires_us, data FROM klock.marks WHERE " + condition +
+         " AND key = '" + stored_key(k_pause_key) + "'";
+}
 
 void add_row(Record& record, const Row& row) {
   const auto version = static_cast<std::uint64_t>(number_at(row, version_column));
@@ -50,14 +56,15 @@ void add_row(Record& record, const Row& row) {
     entry.version = version;
     entry.expires = expires;
   } else {
-    record.marker = rules::parse_marker(row.at(data_column));
-    record.marker->expires = expires;
+    auto& marker = row.at(part_column) == "pause" ? record.pause : record.marker;
+    marker.emplace(rules::parse_marker(row.at(data_column))).expires = expires;
   }
 }
 
 Record empty_record(const Snapshot& snapshot) {
   Record record;
   record.now = snapshot.now;
+  record.up_since = snapshot.up_since;
   record.sent = snapshot.sent;
   record.received = snapshot.received;
   return record;
@@ -70,15 +77,17 @@ std::map<std::string, Record> records_by_lock(const Snapshot& snapshot) {
   return records;
 }
 
-std::string notify(Values& values, const std::vector<std::string>& ids) {
-  return std::string("SELECT count(pg_notify('") + k_channel_prefix + "' || id, id)) FROM unnest(" +
-         values.array(ids) + ") AS id";
-}
-
 // A transaction that notifies keeps all others of the whole server from notifying until it has committed. So
 // it must never wait for a standby.
 bool wakes_afterwards(const Change& change) {
   return change.durable && !change.wake.empty();
+}
+
+// The last event that belongs into the record of a job, or nullptr.
+const Event* job_event(const Change& change) {
+  const auto last = std::find_if(change.events.rbegin(), change.events.rend(),
+                                 [](const Event& event) { return !job_line(event).empty(); });
+  return last == change.events.rend() ? nullptr : &*last;
 }
 
 // One statement whose first part, `won`, has a row if the record is unchanged. The other parts depend on it.
@@ -89,7 +98,7 @@ class ChangeStatement {
 
   // With `has_all_parts`, the SQL is the same for all usual changes, so that one prepared plan serves them.
   // Otherwise the parts that have nothing to do are left out, as planning them takes time.
-  Statement build(bool has_all_parts) {
+  Statement build(bool has_all_parts, bool with_job = true) {
     has_all_parts_ = has_all_parts && change_.header;
     if (has_all_parts_ || change_.new_fence != 0)
       fence_ = "greatest(" + values_(change_.new_fence) + ", " + k_now_us + ")";
@@ -103,6 +112,11 @@ class ChangeStatement {
       sql += ", logged AS (" +
              insert_events(values_, prefix_, change_.events, with_fence("data", "fence", "won.fence")) +
              ", won)";
+    if (const Event* const event = job_event(change_); with_job && (has_all_parts_ || event != nullptr))
+      sql += ", job AS (" +
+             append_job_sql(values_, prefix_, event ? event->job->name : "", event ? job_line(*event) : "",
+                            " FROM won") +
+             ")";
     // A loser keeps the row locked until it has committed. If it waited for the disk or a standby too, each
     // change would cost one such wait for every rival.
     sql += " SELECT fence, set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") +
@@ -204,6 +218,7 @@ Statement select_record(const rules::Query& query) {
   const std::string of_lock = "lock = " + values(stored_key(query.key));
   const std::string of_ids = query.ids.empty() ? "" : " AND id = ANY (" + values.array(query.ids) + ")";
   std::string sql = select_headers(of_lock) + " UNION ALL " + select_entries(of_lock + of_ids);
+  if (query.ids.empty()) sql += " UNION ALL " + select_pauses(of_lock);
   if (query.once)
     sql += " UNION ALL SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + of_lock +
            " AND key = " + values(stored_key(*query.once));
@@ -235,7 +250,8 @@ Result<std::vector<Record>> read_records(Database& database, const std::vector<s
   std::vector<std::string> locks;
   std::transform(keys.begin(), keys.end(), std::back_inserter(locks), stored_key);
   Values values;
-  const std::string sql = select_entries("lock = ANY (" + values.array(locks) + ")");
+  const std::string of_locks = "lock = ANY (" + values.array(locks) + ")";
+  const std::string sql = select_entries(of_locks) + " UNION ALL " + select_pauses(of_locks);
   KLOCK_TRY(snapshot, database.read(values.in(sql), limits));
   const auto found = records_by_lock(snapshot);
   std::vector<Record> records;
@@ -248,8 +264,10 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
                                          Limits limits) {
   Values values;
   std::string locks = "SELECT lock FROM klock.entries WHERE prefix = " + values(stored_key(prefix));
-  if (selection != Selection::all) locks += std::string(" AND expires_us < ") + k_now_us;
-  if (selection == Selection::abandoned) locks += " - 3600000000 ORDER BY random() LIMIT 8";
+  locks +=
+      std::string(selection == Selection::in_use ? " AND expires_us > " : " AND expires_us < ") + k_now_us;
+  if (selection == Selection::expired) locks += R"( AND data NOT LIKE '{"state":"cooldown"%')";
+  if (selection == Selection::abandoned) locks += " - 3600000000 ORDER BY random() LIMIT 500";
   // With IN, the planner may choose a nested loop that repeats the search for each entry.
   KLOCK_TRY(snapshot, database.read(values.in(select_entries("lock = ANY (ARRAY(" + locks + "))")), limits,
                                     Answer::large));
@@ -280,8 +298,12 @@ Result<std::uint64_t> write_priority(Database& database, const std::string& key,
 
 Result<rules::WriteReply> write_change(Database& database, const std::string& prefix, const std::string& key,
                                        const Record& read, const Change& change, Limits limits) {
-  const auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
-                                  Commit::lazy, limits);
+  auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
+                            Commit::lazy, limits);
+  // A record that cannot be written must not fail its job.
+  if (!won && !database.was_lost() && !is_transient(won.error().kind) && job_event(change) != nullptr)
+    won =
+        database.write(ChangeStatement(prefix, key, read, change).build(false, false), Commit::lazy, limits);
   if (!won && database.was_lost()) return rules::WriteReply{rules::Written::unknown};
   KLOCK_CHECK(won);
   if (won->empty()) return rules::WriteReply{rules::Written::conflict};

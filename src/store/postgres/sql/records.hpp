@@ -20,9 +20,9 @@ Result<std::vector<rules::Record>> read_records(Database& database, const std::v
                                                 Limits limits);
 
 enum class Selection {
-  all,        // the locks that have an entry
-  expired,    // those with an entry that has expired
-  abandoned,  // a few of those with an entry that expired long ago
+  in_use,     // the locks with an entry that has not expired
+  expired,    // those with an entry that has expired, and is no cooldown
+  abandoned,  // up to 500 of those with an entry that expired over an hour ago
 };
 // The records have entries, but may lack their headers.
 Result<std::vector<rules::Record>> read_records(Database& database, const std::string& prefix,

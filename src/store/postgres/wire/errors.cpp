@@ -33,6 +33,11 @@ constexpr const char* k_later = "try again later";
 constexpr const char* k_see_log = "its log may tell why";
 constexpr const char* k_no_backend = "the pooler cannot reach the server";
 constexpr const char* k_is_running = "is PostgreSQL running behind it?";
+constexpr const char* k_not_admitted = "the pooler does not let us in";
+constexpr const char* k_check_provider =
+    "compare the URL and this host's address with the provider's settings";
+constexpr const char* k_wants_tls = "the pooler wants TLS";
+constexpr const char* k_use_tls = "use sslmode=require or verify-full";
 
 // The first match counts. A server may translate its messages, so each SQLSTATE also has a row without words.
 // PgBouncer gives 08P01 for all its own errors, and does not translate them.
@@ -54,6 +59,7 @@ constexpr Meaning k_server_errors[] = {
     {"23505", "events_pkey", ErrorKind::not_ready, "the sequence of klock's log is behind its rows",
      "run SELECT setval('klock.events_id_seq', max(id)) FROM klock.events"},
     {"23505", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"42P03", "", ErrorKind::not_ready, "an earlier request has left its cursor in the session", k_later},
     {"53300", "", ErrorKind::not_ready, "the server has too many connections",
      "raise max_connections or the role's limit there, or use a pooler"},
     {"53100", "", ErrorKind::not_ready, "the server's disk is full", "make room there"},
@@ -74,16 +80,44 @@ constexpr Meaning k_server_errors[] = {
     {"08P01", "no such database", ErrorKind::refused, k_no_database, k_check_database},
     {"08P01", "authentication failed", ErrorKind::refused, k_wrong_login, k_check_login},
     {"08P01", "no such user", ErrorKind::refused, k_wrong_login, k_check_login},
-    {"08P01", "login rejected", ErrorKind::refused, "the pooler does not let us in", k_see_log},
-    {"08P01", "SSL required", ErrorKind::refused, "the pooler wants TLS",
-     "use sslmode=require or verify-full"},
-    {"08P01", "unsupported startup parameter", ErrorKind::config, "the pooler refuses a parameter of the URL",
+    {"08P01", "login rejected", ErrorKind::refused, k_not_admitted, k_see_log},
+    {"08P01", "no authentication method", ErrorKind::refused, k_not_admitted, k_see_log, true},
+    {"08P01", "wrong password type", ErrorKind::refused, k_not_admitted, k_see_log, true},
+    {"08P01", "SSL required", ErrorKind::refused, k_wants_tls, k_use_tls},
+    {"08P01", "startup parameter", ErrorKind::config, "the pooler refuses a parameter of the URL",
      "give klock a URL without it", true},
     {"08P01", "no more connections", ErrorKind::not_ready, "the pooler has too many connections",
      "raise max_client_conn there"},
     {"08P01", "cannot connect to server", ErrorKind::unreachable, k_no_backend, k_is_running},
     {"08P01", "server down", ErrorKind::unreachable, k_no_backend, k_is_running},
+    {"08P01", "cached error: connect failed", ErrorKind::unreachable, k_no_backend, k_is_running},
+    {"08P01", "cached error: connect timeout", ErrorKind::unreachable, k_no_backend, k_is_running},
+    {"08P01", "cached error: server DNS lookup failed", ErrorKind::unreachable, k_no_backend, k_is_running},
+    // With another reason, or with none, the server may be running and merely full.
+    {"08P01", "login has been failing", ErrorKind::not_ready, "the pooler cannot log in to the server",
+     k_is_running, true},
     {"08", "", ErrorKind::not_ready, "the server or its pooler gave up", k_see_log, true},
+    // Supavisor and Neon's proxy give XX000 for most of their errors. Few of those last, so these are listed.
+    {"XX000", "password authentication failed", ErrorKind::refused, k_wrong_login, k_check_login},
+    {"XX000", "SSL connection is required", ErrorKind::refused, k_wants_tls, k_use_tls},
+    {"XX000", "connection is insecure", ErrorKind::refused, k_wants_tls, k_use_tls},
+    {"XX000", "(ENOTFOUND)", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "(ENOIDENTIFIER)", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "(EMULTIPLEUSERS)", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "(EBANNED)", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "Tenant not found", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "user not found", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "Invalid format for user", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "allow_list", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "Endpoint ID is not specified", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "not allowed to connect", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "Unsupported authentication method", ErrorKind::refused, k_not_admitted, k_check_provider,
+     true},
+    {"XX000", "could not be found", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "endpoint cannot be found", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "endpoint is disabled", ErrorKind::refused, k_not_admitted, k_check_provider, true},
+    {"XX000", "has exceeded the", ErrorKind::refused, k_not_admitted, "see the provider's limits", true},
+    {"XX000", "", ErrorKind::not_ready, "the server or its pooler cannot serve us now", k_later, true},
 };
 
 constexpr const char* k_own_certificate =

@@ -30,12 +30,6 @@ Unexpected<Fault> final_fault(Error error) {
   return Unexpected(Fault{Cause::final, std::move(error)});
 }
 
-// Splits the remaining time evenly, so that a silent server leaves time for the others.
-Instant share_of(Instant deadline, std::size_t shares) {
-  const Instant now = BootClock::now();
-  return deadline == k_never ? k_never : now + (deadline - now) / static_cast<Duration::rep>(shares);
-}
-
 // A socket has one address, which is empty.
 Io<std::vector<std::string>> addresses_of(const PostgresHost& host, Instant deadline, Interrupt interrupt) {
   using Addresses = std::vector<std::string>;

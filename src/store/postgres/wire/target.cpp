@@ -13,6 +13,7 @@
 
 #include <array>
 #include <climits>
+#include <utility>
 
 namespace klock::postgres {
 namespace {
@@ -50,6 +51,17 @@ void choose_passfile(PostgresUrl& url) {
     url.login_advice = "save " + url.passfile + " as UTF-8 without a byte order mark, as libpq needs it";
 }
 
+// In Prisma's URLs sslcert names the authority. Without a key it cannot be the certificate of a client.
+void take_certificate_as_authority(PostgresUrl& url) {
+  TlsSettings& tls = url.tls;
+  if (tls.certificate.empty() || !tls.key.empty() || url.trusts_system ||
+      (!tls.ca.empty() && tls.ca != tls.certificate) ||
+      !existing_in_home(".postgresql/postgresql.key").empty())
+    return;
+  tls.ca = std::exchange(tls.certificate, {});
+  if (url.ssl_mode < SslMode::verify_ca) url.ssl_mode = SslMode::verify_ca;
+}
+
 Status choose_tls_files(PostgresUrl& url) {
   url.ssl_mode = url.ssl_mode.value_or(SslMode::prefer);
   TlsSettings& tls = url.tls;
@@ -57,6 +69,7 @@ Status choose_tls_files(PostgresUrl& url) {
     tls = {};
     return {};
   }
+  take_certificate_as_authority(url);
   if (url.ssl_mode < SslMode::require)
     tls.ca.clear();  // whoever could forge a certificate could also decline TLS
   else if (tls.ca.empty() && !url.trusts_system)
@@ -70,7 +83,7 @@ Status choose_tls_files(PostgresUrl& url) {
   if (tls.key.empty()) tls.key = existing_in_home(".postgresql/postgresql.key");
   if (tls.key.empty())
     return failure(ErrorKind::config, "the certificate " + tls.certificate + " has no key",
-                   "give its file with sslkey");
+                   "give its file with sslkey; if it is the server's authority, name no second one");
   make_absolute(tls.key);
   // libpq would take the part before the colon for an engine of OpenSSL's, and load it.
   if (tls.key.find(':') != std::string::npos)
@@ -80,7 +93,8 @@ Status choose_tls_files(PostgresUrl& url) {
 
 }  // namespace
 
-Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url) {
+Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url,
+                                                  std::function<void(const Error&)> warn) {
   const auto target = std::make_shared<Target>();
   PostgresUrl& full = target->url = url;
   if (full.user.empty()) full.user = account_of(geteuid()).name;
@@ -92,7 +106,22 @@ Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url) {
   KLOCK_CHECK(choose_tls_files(full));
   for (std::string* const path : {&full.passfile, &full.tls.ca, &full.tls.certificate}) make_absolute(*path);
   target->describe = describe_postgres_url(full);
+  if (!url.ssl_mode && (url.has_pgpassword || !full.passfile.empty()))
+    target->ignored_ssl_mode = variable_text("PGSSLMODE");
+  target->warn = std::move(warn);
   return target;
+}
+
+void warn_of_weak_login(const Target& target, bool is_encrypted) {
+  const std::string& asked = target.ignored_ssl_mode;
+  const bool is_weaker = (asked == "require" && !is_encrypted) ||
+                         (asked == "verify-ca" && target.url.ssl_mode < SslMode::verify_ca) ||
+                         (asked == "verify-full" && target.url.ssl_mode < SslMode::verify_full);
+  if (!is_weaker || !target.warn || target.has_warned.exchange(true)) return;
+  target.warn({ErrorKind::config,
+               "warning: klock does not read PGSSLMODE=" + asked + ", and has logged in without " +
+                   (is_encrypted ? "that check" : "TLS") + " (" + target.describe + ")",
+               "add sslmode=" + asked + " to the URL"});
 }
 
 }  // namespace klock::postgres

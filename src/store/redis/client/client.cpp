@@ -11,9 +11,9 @@
 namespace klock::redis {
 namespace {
 
-// How many of the common keys a script gets. At first it gets all five. After each refusal for lack of a
-// right we leave out more: first the statistics, then the log, then the index.
-constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
+// How many of the common keys a script gets. At first it gets all six. After each refusal for lack of a
+// right we leave out more: first the jobs, then the statistics, then the log, then the index.
+constexpr std::array<std::size_t, 5> k_common_counts{6, 5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
 constexpr Duration k_longest_silence = std::chrono::seconds(1);
@@ -147,7 +147,7 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
 }
 
 // Adds the EVAL or EVALSHA command to `out`. On a Cluster the lock's key is sent in place of the common keys,
-// which may lie in another slot; see scripts/common.lua.
+// which may lie in another slot; see scripts/keys.lua.
 void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
   std::vector<std::string_view> keys = call.keys;
   if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())

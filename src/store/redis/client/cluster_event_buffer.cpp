@@ -2,6 +2,7 @@
 #include "store/redis/client/cluster_event_buffer.hpp"
 
 #include "store/redis/client/client.hpp"
+#include "store/redis/client/job_records.hpp"
 #include "store/redis/schema/scripts.hpp"
 
 namespace klock::redis {
@@ -47,6 +48,7 @@ void ClusterEventBuffer::write() {
   if (kept_.empty() || now < not_before_) return;
   ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
   const auto written = client_->call(call, now + k_time, Interrupt{});
+  if (written) JobRecords{*client_, keys_.back(), now + k_time}.tidy(written->text_at(1));
   if (!written) not_before_ = BootClock::now() + k_rest;
   // Keep the updates only if they certainly were not written: an event must not be logged twice.
   if (written || !had_no_effect(written.error().cause)) kept_.clear();

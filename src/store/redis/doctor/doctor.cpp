@@ -154,8 +154,7 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
                                      grant("+cluster|slots")});
   if (!slots) return findings;
   // Use only half of the time left, so that silent hosts leave time for the checks that follow.
-  const Instant now = BootClock::now();
-  if (auto strangers = find_strangers(url.nodes, *slots, now + (deadline - now) / 2, interrupt))
+  if (auto strangers = find_strangers(url.nodes, *slots, share_of(deadline, 2), interrupt))
     findings.push_back(*std::move(strangers));
   return findings;
 }
@@ -237,8 +236,7 @@ Io<std::vector<Finding>> examine(const Topology& topology, const std::string& pr
   complete_grants(*findings, user_of(topology));
   if (const auto* const single = std::get_if<RedisUrl>(&topology)) {
     // A Redlock takes a server that uses up the time for a silent one.
-    const Instant now = BootClock::now();
-    if (auto rivals = find_rival_masters(*single, now + (deadline - now) / 2, interrupt))
+    if (auto rivals = find_rival_masters(*single, share_of(deadline, 2), interrupt))
       findings->push_back(*std::move(rivals));
   }
   if (sentinels) {

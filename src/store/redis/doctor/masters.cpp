@@ -39,9 +39,7 @@ std::optional<Finding> find_rival_masters(const RedisUrl& url, Instant deadline,
                              : std::vector{url.host};
   std::set<std::string> masters;
   for (std::size_t i = 0; i < k_connections && !addresses.empty(); ++i) {
-    // A silent address must leave time for the others.
-    const Instant now = BootClock::now();
-    const Instant limit = now + (deadline - now) / std::ssize(addresses);
+    const Instant limit = share_of(deadline, addresses.size());
     if (auto id = master_at(url, addresses[i % addresses.size()], limit, interrupt))
       masters.insert(*std::move(id));
   }

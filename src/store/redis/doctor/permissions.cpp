@@ -139,7 +139,8 @@ constexpr std::array<Consequence, 7> k_consequences{{
     {Need::plain, Severity::danger, "transactions", "without scripts no lock can be taken and kept"},
     {Need::channels, Severity::warning, "channels", k_not_woken},
     {Need::index, Severity::warning, "index", "klock list and the completions do not show this user's locks"},
-    {Need::log, Severity::warning, "log", "klock log and klock stats do not show what this user does"},
+    {Need::log, Severity::warning, "log",
+     "klock log and klock stats do not show what this user does, nor does klock jobs"},
     {Need::status, Severity::warning, "status",
      "klock status, klock list and klock log do not work for this user"},
 }};
@@ -220,6 +221,7 @@ void Trials::try_index_and_log() {
   add(Need::log, shown_.events, {"XREVRANGE", keys_.events, "0", "0"});
   add(Need::log, shown_.groups, {"EVALSHA", k_no_script, "1", keys_.groups});
   add(Need::log, shown_.other_stats, {"EVALSHA", k_no_script, "1", keys_.other_stats});
+  add(Need::log, shown_.jobs, {"EVALSHA", k_no_script, "1", keys_.jobs});
   // "x" is no number, so HINCRBY writes nothing either.
   add(Need::log, shown_.other_stats, {"HINCRBY", keys_.other_stats, "doctor", "x"});
 

@@ -53,14 +53,6 @@ void take_field(std::string_view name, std::string_view value, Event& event) {
   }
 }
 
-// Reading an entry's details takes most of the time, so they are searched as text first.
-bool may_have_name(const Reply& entry, const std::string& start) {
-  const auto is_plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
-  return !std::ranges::all_of(start, is_plain) ||
-         std::ranges::any_of(entry.at(1).items,
-                             [&](const Reply& one) { return one.text.find(start) != start.npos; });
-}
-
 }  // namespace
 
 std::optional<Event> parse_event_entry(const Reply& entry, const std::string& prefix) {
@@ -95,10 +87,8 @@ Io<EventPage> read_events(Client& client, const std::string& prefix, const Event
       continue;
     }
     KLOCK_TRY(entries, std::move(answer));
-    for (const Reply& entry : entries.items) {
-      if (!query.name_start.empty() && !may_have_name(entry, query.name_start)) continue;
+    for (const Reply& entry : entries.items)
       if (auto event = parse_event_entry(entry, prefix)) page.events.push_back(*std::move(event));
-    }
     page.may_be_cut = page.events.size() >= k_events_kept;
     if (entries.items.empty()) return page;
     page.position = entries.items.back().text_at(0);

@@ -18,6 +18,7 @@ namespace {
 constexpr int k_tries = 5;
 constexpr Duration k_pause = std::chrono::milliseconds(50);
 constexpr std::string_view k_longest_value = "4095";  // offset of the last byte read; see holds.lua
+constexpr std::string_view k_longest_pause_text = "16383";
 
 // A hash as HGETALL gives it; empty for any other reply.
 using Entries = std::unordered_map<std::string_view, std::string_view>;
@@ -80,6 +81,7 @@ enum {
   a_readers,
   a_slots,
   a_requests,
+  a_pause,
   a_value_again,
   k_answers
 };
@@ -140,6 +142,7 @@ std::vector<LockReader::Reading::Question> LockReader::Reading::questions() cons
           {"ZRANGE", keys.readers, "0", "-1", "WITHSCORES"},
           {"ZRANGE", keys.slots, "0", "-1", "WITHSCORES"},
           {"HGETALL", keys.requests},
+          {"GETRANGE", keys.pause, "0", k_longest_pause_text},
           {"GETRANGE", keys.key, "0", k_longest_value}};
 }
 
@@ -154,10 +157,12 @@ void LockReader::Reading::parse(const Reply* answers, std::int64_t now_ms) {
   for (const Reply* answer = answers; answer != answers + k_answers; ++answer) {
     // WRONGTYPE is no fault: a key of another type simply has no entries of klock's.
     if (!answer->is_error() || answer->text.starts_with("WRONGTYPE")) continue;
+    if (answer == answers + a_pause && forbids(answer->text)) continue;
     fault = fault_of(answer->text);
     return;
   }
   settled = answers[a_value].text == answers[a_value_again].text;
+  state.pause = parse_pause(answers[a_pause]);
   pttl = answers[a_pttl].integer;
   const Entries holders = entries_of(answers[a_holders]);
   const Entries waiters = entries_of(answers[a_waiters]);

@@ -19,7 +19,7 @@ void take_time(std::string_view field, std::uint64_t value, Histogram& times) {
 }
 
 void take_field(std::string_view field, std::uint64_t value, GroupStatistics& group) {
-  if (const auto kind = parse_event_name(field); kind && kind != EventKind::stop_requested)
+  if (const auto kind = parse_event_name(field); kind && is_counted(*kind))
     group.counts.at(static_cast<std::size_t>(*kind)) = value;
   if (field == "since") group.since_wall_ms = static_cast<std::int64_t>(value);
   if (field == "succeeded") group.succeeded = value;

@@ -27,7 +27,8 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
       events(events_key(prefix)),
       groups(groups_key(prefix)),
       stats(stats_key(prefix, group)),
-      other_stats(stats_key(prefix, k_other_group)) {
+      other_stats(stats_key(prefix, k_other_group)),
+      jobs(jobs_key(prefix)) {
   const std::string base = slot_part(key).size() < key.size() ? key + ":klock:" : "{" + key + "}:";
   holders = base + "holders";
   waiters = base + "waiters";
@@ -40,6 +41,7 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
   newest = base + "newest";
   channel_prefix = base + "wake:";
   once_prefix = base + "once:";
+  pause = once_key(k_pause_key);
 }
 
 std::string index_key(std::string_view prefix) {
@@ -52,6 +54,10 @@ std::string groups_key(std::string_view prefix) {
 
 std::string stats_key(std::string_view prefix, std::string_view group) {
   return base_of(prefix) + "stats:" + std::string(group);
+}
+
+std::string jobs_key(std::string_view prefix) {
+  return base_of(prefix) + "jobs";
 }
 
 std::string events_key(std::string_view prefix) {

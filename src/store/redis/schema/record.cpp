@@ -139,7 +139,7 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string marker_json(const ProcessInfo& who) {
+std::string marker_json(const ProcessInfo& who, std::int64_t until_ms) {
   JsonText json;
   json.add("user", who.user);
   json.add("host", who.host);
@@ -147,14 +147,21 @@ std::string marker_json(const ProcessInfo& who) {
   json.add("program", who.program);
   json.add("message", first_bytes(who.message, k_max_text));
   json.add("since_ms", wall_ms());
+  if (until_ms != 0) json.add("until_ms", until_ms);
   return json.take();
 }
 
 Marker parse_marker(std::string_view key, std::string_view text, std::int64_t pttl) {
   const StoredJson json(text);
-  Marker marker{std::string(key), json.person(), json.number("since_ms"), std::nullopt};
+  Marker marker{std::string(key), json.person(), json.number("since_ms"), std::nullopt,
+                json.number("until_ms")};
   if (pttl >= 0) marker.expires_in = Milliseconds(pttl);
   return marker;
+}
+
+std::optional<Pause> parse_pause(const Reply& value) {
+  if (value.type != Reply::Type::string || value.text.empty()) return std::nullopt;
+  return parse_marker(k_pause_key, value.text, -1);
 }
 
 std::string request_json(const StopRequest& request, std::string_view id) {

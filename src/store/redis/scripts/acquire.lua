@@ -17,14 +17,17 @@
 --    9  the most waiters that the queue may have ('': any number)
 --   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
 --   11  the time of our last unanswered release ('': none); see revoke_releases() in common.lua
---   12  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue, or downgrades
---       for Claim::downgrades
+--   12  the job, for write_job() in base.lua ('': none)
+--   13  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue, or downgrades
+--       for Claim::downgrades. The word queued before them says that we were in the queue, and allows the reply 'forgotten'.
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
 --   {'completed', marker, left (ms)}              the marker of --once exists
+--   {'paused', marker}                            the lock is paused
 --   {'upgrade', mode}                             we ask for more than an ancestor's hold, which has this mode
 --   {'slots', count}                              the holders use --slots `count`, and we use another number
+--   {'forgotten'}                                 the server has lost our place, and a holder may yet reclaim; nothing was done
 --   {'probe'}                                     this server needs a probe before the script; nothing was done
 --   {'busy', number, ahead, wait, holder, full, answer_due}
 --       number      our number in the queue
@@ -35,7 +38,7 @@
 --       answer_due  the time (ms) left for a waiter in our way to show that it is not frozen (0: no waiter was asked)
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
-results[token] = ''
+results[token], jobs[token] = '', ARGV[12]
 local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
 if how == 'unprobed' then
@@ -201,9 +204,9 @@ local function enqueue()
 end
 
 -- Logs the event `what` for a claim that ends without the lock, and leaves the queue.
-local function log_no_lock(what)
+local function log_no_lock(what, reason)
   local waiter = waiter_of(token)
-  log(what, token, {mode = mode, details = details}, {'waited', text(waiter and now - waiter.since or 0)})
+  log(what, token, {mode = mode, details = details}, {'waited', text(waiter and now - waiter.since or 0), reason and 'reason', reason})
   leave_queue(token)
 end
 
@@ -232,7 +235,7 @@ local function covers(ancestor, holder)
   if not holder or holder.state == '1' then return false end
   if holder.state ~= '2' then return true end
   for _, joiner in ipairs(joiners_of(ancestor)) do
-    for i = 12, #ARGV do
+    for i = 13, #ARGV do
       if ARGV[i] == joiner then return true end
     end
   end
@@ -254,7 +257,7 @@ end
 -- whose waiters may be waiting for our ancestor. Every other claim is recorded in JOINED, so that the hold lasts while that run
 -- does.
 local function join()
-  for i = 12, #ARGV do
+  for i = 13, #ARGV do
     local ancestor = ARGV[i]
     local place = place_of(ancestor)
     local holder = place and holder_of(ancestor)
@@ -279,10 +282,19 @@ if ONCE ~= K and not (place and holder_of(token)) then
     return {'completed', marker, redis.call('PTTL', ONCE)}
   end
 end
-if place then return hold_or_undo(place) end
-local covered = join()
+local covered = not place and join()
 if covered then return covered end
+local pause = not (place and holder_of(token)) and redis.pcall('GET', PAUSE)
+if type(pause) == 'string' and pause ~= '' then
+  if how ~= 'vote' then log_no_lock('timed_out', 'it is paused') end
+  return {'paused', pause}
+end
+if place then return hold_or_undo(place) end
 if held == 'several' and mode == 'shared' and ARGV[#ARGV] == 'passes' then return hold_or_undo(nil) end
+-- A fence shows that the holder has been back. One slot holder that is back does not show that all are.
+if ARGV[13] == 'queued' and held ~= 'one' and not waiter_of(token) and (cap_of(mode) or redis.call('EXISTS', FENCE) == 0) then
+  return {'forgotten'}
+end
 local theirs = other_slots(mode)
 if theirs then return {'slots', theirs} end
 local our_turn, look_in

@@ -4,6 +4,9 @@ local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]
 local now = (now_us - now_us % 1000) / 1000
 
+-- The keys that all locks of a prefix share. keys.lua or notes.lua sets them.
+local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS
+
 -- How long (ms) the entry of an expired hold is kept, so that its end can be logged.
 local after = 3600000
 -- The log and the statistics expire after a `month` (ms) without use. Their expiry is renewed only when at
@@ -31,7 +34,7 @@ local function count_time(key, letter, ms, ms_text)
   if (tonumber(redis.pcall('HGET', key, letter .. 'max')) or 0) < ms then redis.pcall('HSET', key, letter .. 'max', ms_text) end
 end
 
-local function write_index(INDEX, key, life)
+local function write_index(key, life)
   local left = INDEX and redis.pcall('PTTL', INDEX)
   if type(left) ~= 'number' then return end
   local last = left ~= -2 and redis.pcall('ZSCORE', INDEX, key)
@@ -40,4 +43,24 @@ local function write_index(INDEX, key, life)
   -- Expired entries are removed only when a new entry is added, because nothing else makes the index grow.
   if left ~= -2 and not last then redis.pcall('ZREMRANGEBYSCORE', INDEX, '-inf', text(now - 1)) end
   if left < life then redis.pcall('PEXPIRE', INDEX, text(life)) end
+end
+
+-- Appends a line to the record of a job (lease/jobs/job_record.hpp). `job` is its name, a tab and the client's part of the line.
+-- Returns what the client should tidy, or nil: the name if this record is long, and a space for all records after 50 new ones.
+local function write_job(job, at, what, held, result)
+  local name, rest = string.match(job, '^([^\t]+)(.*)$')
+  local before = JOBS and name and (redis.pcall('HGET', JOBS, name) or '')
+  if type(before) ~= 'string' then return nil end
+  -- The field '' counts the new records. A user who may not count could not keep their number down.
+  local count = before == '' and redis.pcall('HINCRBY', JOBS, '', '0')
+  if type(count) == 'table' then
+    if not string.find(count.err, 'not an integer', 1, true) then return nil end
+    redis.pcall('HDEL', JOBS, '')
+  end
+  redis.pcall('HSET', JOBS, name, before .. '\n' .. text(at) .. '\t' .. what .. '\t' .. held .. '\t' .. result .. rest)
+  if before == '' or what == 'acquired' then redis.pcall('PEXPIRE', JOBS, '34560000000') end
+  if what == 'acquired' then return nil end
+  if #before > 4096 then return name end
+  local is_new = not string.find(before, '\n', 2, true)
+  return is_new and (tonumber(redis.pcall('HINCRBY', JOBS, '', '1')) or 1) % 50 == 0 and ' ' or nil
 end

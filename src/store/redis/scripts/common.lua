@@ -1,23 +1,6 @@
--- The keys and entries of a lock. This file follows log.lua in every script that deals with a lock. A script touches only the
--- keys in KEYS, which always come in this order:
---   K            the lock's key: the token of an exclusive holder, or MARK
---   HOLDERS      hash: an entry for each holder's token, see holder_of()
---   WAITERS      hash: an entry for each waiter's token, see waiter_of()
---   QUEUE        sorted set: the waiters' tokens, by their number in the queue
---   FENCE        the last fence
---   REQUESTS     hash: stop requests, by the id of the hold; see also revoke_releases()
---   READERS      sorted set: the tokens of shared holds, by the end of their lease
---   SLOTS        sorted set: the same for holds with --slots
---   JOINED       sorted set: the runs that have joined a hold
---   ONCE         the marker of --once, or K again if the claim has no marker
---   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
---                the index, the log and the statistics, which all locks of a prefix share. The client leaves
---                these keys out if its Redis user may not use them.
--- If a Cluster has those five shared keys in another slot, the client sends K in place of INDEX. The script
--- then collects its updates for those keys in `notes`, and replies {packed updates ('': none), its own
--- reply}. The client passes the updates to notes.lua.
-local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE = unpack(KEYS, 1, 10)
-INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS, 11)
+-- The entries of a lock. This file follows log.lua in every script that deals with a lock.
+
+-- On a Cluster, the updates for the shared keys; see keys.lua.
 local notes = INDEX == K and {} or nil
 
 local function id_of(token) return string.sub(token, 1, 12) end
@@ -220,11 +203,22 @@ local function result_of(what, token, entry)
   return told == 'succeeded' and what ~= 'released' and what ~= '' and 'failed' or told
 end
 
+-- Maps the caller's token to its `job` for write_job(). `untidy` is what that function has returned.
+local jobs, untidy = {}, nil
+
+local function log_job(what, token, entry, result)
+  if (jobs[token] or '') == '' or not (what == 'acquired' or what == '' or ends[what]) then return end
+  local held = what ~= 'acquired' and entry.since and text(math.max(now - entry.since, 0)) or ''
+  local line = {jobs[token], now, what == '' and 'released' or what, held, result}
+  if notes then notes[#notes + 1] = {now, 'job', line} else untidy = write_job(unpack(line)) end
+end
+
 -- Logs an event. `entry` is a parsed entry of HOLDERS or WAITERS. For the other parameters see write_event() in log.lua.
 local function log(what, token, entry, facts, likely)
   local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
                  result_of(what, token, entry), likely}
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
+  log_job(what, token, entry, event[9])
 end
 
 -- Logs the end of a hold. Only the script that removes the hold's entry from HOLDERS, or starts its cooldown,

@@ -157,7 +157,7 @@ local function look()
   if value == MARK then held = 'several' end
 end
 
--- Builds the script's reply. On a Cluster the reply also carries the updates for notes.lua: see the top of common.lua.
+-- Builds the script's reply. On a Cluster the reply also carries the updates for notes.lua: see keys.lua.
 local function with_notes(answer)
   if not notes then return answer end
   return {#notes > 0 and cmsgpack.pack(notes) or '', answer}

@@ -1,6 +1,5 @@
 -- Writes the audit log (a stream) and the statistics. They only provide information: a lock must not fail
 -- because of them. The build puts this file in front of common.lua, or in front of notes.lua.
-local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
 -- Whether an event can be added without any upkeep: EVENTS, GROUPS and STATS exist, and the expiry of STATS
 -- was renewed within the last minute.
@@ -202,7 +201,8 @@ local function write_event(what, key, id, mode, details, fence, state, facts, re
     if at < now then facts = {'at', text(at), unpack(facts)} end
   end
   local kept_up = is_kept_up()
-  if STATS and stats ~= OTHER_STATS and what ~= 'stop_requested' then stats = kept_up and STATS or stats_key(what) end
+  local is_counted = what ~= 'stop_requested' and what ~= 'paused' and what ~= 'resumed'
+  if STATS and stats ~= OTHER_STATS and is_counted then stats = kept_up and STATS or stats_key(what) end
   if stats and ((stats == STATS and kept_up) or keep_up(stats)) then
     if what ~= '' then count(stats, what, state, facts) end
     count_result(stats, result, at)

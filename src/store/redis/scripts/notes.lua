@@ -1,12 +1,13 @@
 -- With log.lua alone: on a Cluster, writes the updates for the index, the log and the statistics that scripts on other slots
--- have returned (see the top of common.lua).
+-- have returned (see keys.lua).
 -- KEYS:
---   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, as in common.lua
+--   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS, as in keys.lua
 -- ARGV:
 --   each argument is the packed list of updates that one script has returned
 -- Reply:
---   {'done'}
-INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
+--   {'done'[, untidy]}  see write_job() in base.lua
+INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS = unpack(KEYS)
+local untidy
 -- An event that is written more than this many ms after it happened is logged with its original time.
 local late = 1000
 for _, packed in ipairs(ARGV) do
@@ -19,11 +20,13 @@ for _, packed in ipairs(ARGV) do
         facts[#facts + 1] = text(at)
       end
       write_event(unpack(what))
+    elseif what == 'job' then
+      untidy = write_job(unpack(key))
     elseif id then
       write_lease(key, id, at + what - now, state)
     else
-      write_index(INDEX, key, at + what - now)
+      write_index(key, at + what - now)
     end
   end
 end
-return {'done'}
+return {'done', untidy}

@@ -8,12 +8,12 @@ end
 local function drop_waiter(token, waiter)
   leave_queue(token)
   if waiter then
-    log('gave_up', token, waiter, {'waited', text(now - waiter.since), 'reason', 'its process is gone'})
+    log('gave_up', token, waiter, {'waited', text(now - waiter.since), 'reason', 'the store has not heard from it in time'})
   end
 end
 
 local function note_in_index(life)
-  if notes then notes[#notes + 1] = {now, life, K} else write_index(INDEX, K, life) end
+  if notes then notes[#notes + 1] = {now, life, K} else write_index(K, life) end
 end
 
 -- Updates the index and the open hold (open.lua). Call it after a hold's lease or the state of its entry has changed.

@@ -19,15 +19,17 @@
 --   12  the state of our entry in HOLDERS
 --   13  the run's result ('succeeded', 'failed' or '')
 --   14  when this release was sent; see revoke_releases() in common.lua
+--   15  the job, for write_job() in base.lua ('': none)
 -- Replies, where `request` is the stop request for the hold, if there is one:
 --   {'done'[, request]}      released
 --   {'done', request or '', 'reclaimed'}  released, after the hold was restored
+--   {'done', request or '', '', untidy}   released; see write_job() in base.lua
 --   {'gone'[, request]}      the token holds nothing that it could release
 --   {'not_mine'[, request]}  somebody else holds the lock exclusively
 --   {..., '', 'unlogged'}    as the last two, but without a trace of the hold; only the caller knows whether that is a loss
 --   {'asked'}                the hold is that of another process's run, which was asked to stop its command and release
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
-results[token] = ARGV[13]
+results[token], jobs[token] = ARGV[13], ARGV[15]
 
 -- Another process may have another clock, and never asks for the lock again.
 local revoked = revoked_up_to(token)
@@ -48,7 +50,10 @@ local place, holder = place_of(token), holder_of(token)
 -- marker and cooldown.
 local reclaims = not ancestor and (ARGV[2] == '1' or ARGV[2] == '3') and ARGV[7] ~= 'lost'
 local restores = reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10])
-local function done(request) return restores and {'done', request or '', 'reclaimed'} or {'done', request} end
+local function done(request)
+  if restores then return {'done', request or '', 'reclaimed'} end
+  return untidy and {'done', request or '', '', untidy} or {'done', request}
+end
 if restores then
   if whose == 'joined' then return done() end  -- the holder that we joined restores the hold
   holder = {fence = ARGV[9], mode = ARGV[10], state = ARGV[12], details = ARGV[11]}

@@ -4,10 +4,12 @@
 --   2  the fence of the hold: the greatest that any of the servers has proposed
 --   3  how long we have waited (ms)
 --   4  ttl (ms)
+--   5  the job, for write_job() in base.lua ('': none)
 -- Replies:
 --   {'done'}      the fence is stored and the acquisition is logged
 --   {'not_mine'}  this server has no vote or hold with the token
 local token, fence = ARGV[1], ARGV[2]
+jobs[token] = ARGV[5]
 local place, holder = place_of(token), holder_of(token)
 if not place or not holder then return {'not_mine'} end
 local last = last_fence()

@@ -1,17 +1,16 @@
 -- The fast path of acquire.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
 -- the usual case: an exclusive claim without --once, for a lock that is free and has no waiters, or that was
 -- granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
-local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
 local may = redis.acl_check_cmd  -- since Redis 7.0
 if not may or not STATS or how == 'vote' or ARGV[6] ~= 'exclusive' or ARGV[11] ~= '' or ONCE ~= K then break end
 
 local since
 if how == 'claim' then
-  if redis.pcall('GET', K) ~= token or redis.call('EXISTS', HOLDERS, READERS, SLOTS, JOINED) > 0 then break end
+  if redis.pcall('GET', K) ~= token or redis.call('EXISTS', HOLDERS, READERS, SLOTS, JOINED, PAUSE) > 0 then break end
   since = string.match(redis.call('HGET', WAITERS, token) or '', '^%d+ (%d+) ')
   if not since then break end
-elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
+elseif ARGV[13] == 'queued' or redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED, PAUSE) > 0 then
   break
 end
 -- Leave the attempt to acquire.lua if the details must be shortened (open.lua) or the statistics need their
@@ -69,4 +68,5 @@ end
 redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
             'open ' .. id .. ' ' .. K, ends_at .. ' ' .. entry)
 count_time(STATS, 'w', waited, waited_text)
+write_job(ARGV[12], now, 'acquired', '', '')
 return {'held', fence}

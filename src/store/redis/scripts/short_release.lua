@@ -2,7 +2,6 @@
 -- own exclusive hold, without --once or --min-hold, which nobody has joined or has asked to stop. The first
 -- waiter, if there is one, must want the lock exclusively and be listening. `break` leaves every other case
 -- to release.lua, before anything is written.
-local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, what = ARGV[1], ARGV[7]
 if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
@@ -42,4 +41,5 @@ if result ~= '' then
 end
 local field = 'open ' .. id .. ' ' .. K
 if redis.pcall('HDEL', STATS, field) == 0 then redis.pcall('HDEL', OTHER_STATS, field) end
-return {'done'}
+local untidy = write_job(ARGV[15], now, 'released', held_text, result)
+return untidy and {'done', '', '', untidy} or {'done'}

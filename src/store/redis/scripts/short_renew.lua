@@ -1,7 +1,6 @@
 -- The fast path of renew.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
 -- the usual case: our own exclusive hold, with at least half of its lease left, which nobody has joined or
 -- has asked to stop. `break` leaves every other case to renew.lua, before anything is written.
-local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, ttl, may = ARGV[1], tonumber(ARGV[2]), redis.acl_check_cmd
 if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' or ARGV[11] ~= '' then break end
 if redis.call('EXISTS', REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
@@ -14,7 +13,7 @@ end)
 if not asked or not is_master or left > ttl or left < ttl / 2 or redis.pcall('PEXPIRE', K, ARGV[2]) ~= 1 then break end
 
 redis.call('PEXPIRE', HOLDERS, text(ttl + after))
-write_index(INDEX, K, ttl)
+write_index(K, ttl)
 --include open
 local field = 'open ' .. string.sub(token, 1, 12) .. ' ' .. K
 if not extend_open(STATS, field, ttl, state) then extend_open(OTHER_STATS, field, ttl, state) end

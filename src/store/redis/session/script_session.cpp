@@ -34,6 +34,7 @@ constexpr std::string_view k_confirm_only = "0";
 constexpr int k_tries_to_shorten = 3;  // a lease whose end keeps changing stays longer, which is safe
 constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_release_try = Milliseconds(10000);
+constexpr auto k_tidy_time = Milliseconds(1000);
 constexpr auto k_undo_time = Milliseconds(500);
 constexpr auto k_replica_time = Milliseconds(1000);  // the longest wait for Claim::wait_replicas
 
@@ -69,10 +70,13 @@ ScriptCall ScriptSession::acquire_call(How how) {
                   keys_.own(once_key_),
                   keys_.common(),
                   {claim_.token.value, ttl_, word, number_, client_.can_listen() ? "0" : "1", mode_,
-                   waiter_life_, details_, max_waiters_, entry_state(claim_), revoked_},
+                   waiter_life_, details_, max_waiters_, entry_state(claim_), revoked_, job_start_},
                   how == How::enqueue};
   call.probe = probe;
   call.logs = true;
+  // A broken connection alerts the holder too, and the wait loop leaves it the shorter time that it then
+  // needs.
+  if (client_.connected() && BootClock::now() < reclaim_end_) call.arguments.emplace_back("queued");
   for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
   if (claim_.downgrades || claim_.passes_queue)
     call.arguments.push_back(claim_.downgrades ? "downgrades" : "passes");
@@ -150,15 +154,13 @@ Result<std::optional<Attempt>> ScriptSession::parse_attempt(const Reply& answer,
     return Attempt(lease);
   }
   if (word == "busy") return Attempt(busy(answer, how));
+  if (word == "forgotten") return Attempt(leave_time_to_reclaim());
+  if (word == "paused") return Attempt(Busy{.pause = parse_pause(answer.at(1))});
   if (word == "completed")
     return Attempt(Completed{parse_marker(claim_.once->key, answer.text_at(1), answer.number_at(2))});
   if (word == "upgrade")
     return asks_for_more(answer.text_at(1) == "shared" ? Mode::shared : Mode::slots, claim_.mode);
-  if (word == "slots")
-    return failure(ErrorKind::config,
-                   "it is held with " + std::to_string(answer.number_at(1)) + " slots, not " +
-                       std::to_string(claim_.slots),
-                   "every user of a lock must give the same --slots");
+  if (word == "slots") return other_slots(static_cast<std::size_t>(answer.number_at(1)), claim_.slots);
   return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
@@ -189,6 +191,7 @@ Busy ScriptSession::busy(const Reply& answer, How how) {
   result.ahead = static_cast<std::size_t>(std::max<std::int64_t>(answer.number_at(2), 0));
   result.full = answer.text_at(5) == "full";
   if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
+  reclaim_end_ = claim_.reclaim && how == How::enqueue && !result.full ? k_never : Instant();
   result.retry_at = when_to_poll(result, holder.lacks_pubsub, pttl);
   if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
     result.retry_at = std::min(result.retry_at, BootClock::now() + Milliseconds(answer_in) + k_slack);
@@ -196,12 +199,20 @@ Busy ScriptSession::busy(const Reply& answer, How how) {
   return result;
 }
 
+// The holder learns of a FLUSHDB only at its next renewal.
+Busy ScriptSession::leave_time_to_reclaim() {
+  const Instant now = BootClock::now();
+  reclaim_end_ = std::min(reclaim_end_, now + renewal_interval(claim_.ttl) + time_to_reconnect(claim_.ttl));
+  return {.retry_at = now + k_own_poll, .reclaim_end = reclaim_end_};
+}
+
 Instant ScriptSession::when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const {
   const Instant now = BootClock::now();
   if (pttl == 0) return now + Milliseconds(2);
   const bool head = busy.ahead == 0;
-  // Never wait longer than this: each poll refreshes our entry in the queue, which must not expire.
-  Milliseconds wait = std::max<Milliseconds>(whole(claim_.ttl), k_longest_sleep);
+  // Each poll refreshes our entry in the queue, and only a poll shows that the server has forgotten the
+  // queue.
+  Milliseconds wait = k_longest_sleep;
   if (pttl > 0) {
     const auto step =
         head ? k_slack
@@ -348,13 +359,15 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);
+  const std::string job = job_argument(EventKind::released, claim_, end.reason);
   const ScriptCall call{
       scripts::k_release,
       keys_.own(once_key_),
       keys_.common(),
       {claim_.token.value, silent_ ? "0" : reclaim(), marker, keep_, has_joined() ? "joined" : whose(),
        min_hold, silent_ ? std::string_view() : event_name(end.kind), end.reason, fence_, hold_mode_,
-       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded)), sent},
+       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded)), sent,
+       job},
       false};
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
@@ -370,6 +383,8 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
     };
     return await_end(stands, deadline, interrupt);
   }
+  JobRecords{client_, keys_.jobs, std::min(deadline, BootClock::now() + k_tidy_time), interrupt}.tidy(
+      answer.text_at(3));
   ReleaseResult result;
   if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
   result.reclaimed = answer.text_at(2) == "reclaimed";
@@ -411,6 +426,7 @@ void ScriptSession::cancel(const WaitEnd& end, Instant deadline) {
 // Tries the release once, and ignores the outcome. release.lua also takes a waiter out of the queue.
 void ScriptSession::try_release(const HoldEnd& end, Instant deadline) {
   holding_ = granted_ = false;
+  reclaim_end_ = {};
   static_cast<void>(release_once(end, deadline, Interrupt{}));
   release_sent_ = false;
 }

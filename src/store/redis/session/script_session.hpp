@@ -4,6 +4,7 @@
 
 #include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
+#include "store/redis/client/job_records.hpp"
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
 
@@ -70,6 +71,7 @@ class ScriptSession final : public Hold {
   Lease held(const Reply& answer);
   Lease joined(const Reply& answer);
   Busy busy(const Reply& answer, How how);
+  Busy leave_time_to_reclaim();
   Instant when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
   Result<Renewal> renewal(const Reply& answer);
   Io<ReleaseResult> release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt);
@@ -79,6 +81,7 @@ class ScriptSession final : public Hold {
   Result<Wake> watch_connection(Instant until, Interrupt interrupt);
 
   const Claim claim_;
+  const std::string job_start_ = job_argument(EventKind::acquired, claim_);
   const LockKeys keys_;
   const std::string once_key_;
   const std::string mode_;
@@ -107,6 +110,9 @@ class ScriptSession final : public Hold {
   bool is_loss_unlogged_ = false;  // the last release has found no trace of the hold
   bool release_sent_ = false;
   Instant poll_at_ = k_never;  // when a "next" message from the server has told us to poll
+  // Until then a lock whose queue the server has forgotten is left to its holder. It is k_never while we are
+  // in the queue with Claim::reclaim, and nothing is forgotten.
+  Instant reclaim_end_{};
   Client client_;
 };
 

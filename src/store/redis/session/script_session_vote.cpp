@@ -32,8 +32,9 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
   }
   assume_hold(fence, false);
   const std::string time = std::to_string(waited.count());
-  auto answer = client_.call({scripts::k_settle, keys_.own(), keys_.common(), {token_, fence_, time, ttl_}},
-                             deadline, interrupt);
+  auto answer =
+      client_.call({scripts::k_settle, keys_.own(), keys_.common(), {token_, fence_, time, ttl_, job_start_}},
+                   deadline, interrupt);
   if (!answer) return error_of(std::move(answer).error());
   return answer->text_at(0) == "done";
 }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/session/transaction_log.hpp"
 
+#include "lease/jobs/job_record.hpp"
+#include "store/redis/client/job_records.hpp"
 #include "store/redis/query/statistics.hpp"
 #include "store/redis/session/session_support.hpp"
+#include "util/random.hpp"
 #include "util/text/digest.hpp"
 
 #include <algorithm>
@@ -179,7 +182,7 @@ void TransactionLog::write(const Event& event, Interrupt interrupt, bool if_open
   counts.add({"HSETNX", hash.key, "since", now});
   counts.add({"PEXPIRE", hash.key, text(k_month)});
   Pipeline out;
-  if (hash.is_usable) {
+  if (hash.is_usable && is_counted(event.kind)) {
     out.add({"MULTI"});
     out.add(counts);
     out.add({"EXEC"});
@@ -190,6 +193,16 @@ void TransactionLog::write(const Event& event, Interrupt interrupt, bool if_open
     out.add({"EXEC"});
   }
   commit(out, deadline, interrupt);
+  if (event.job && seen->log_is_usable) write_job(event, seen->now_ms, deadline, interrupt);
+}
+
+// Without scripts nothing counts the new records, so one run in 50 looks at all of them.
+void TransactionLog::write_job(Event event, std::int64_t now_ms, Instant deadline, Interrupt interrupt) {
+  event.wall_us = now_ms * 1000;
+  const std::string line = job_line(event);
+  const JobRecords records{client(), keys_.jobs, deadline, interrupt, false};
+  if (line.empty() || !records.append(event.job->name, line) || !ends_hold(event.kind)) return;
+  records.tidy(random_below(50) == 0 ? JobRecords::k_all : event.job->name);
 }
 
 void TransactionLog::extend(const Event& event, Milliseconds life, const std::string& state,

@@ -58,6 +58,7 @@ class TransactionLog {
   std::optional<Seen> read_state(const Event& event, Instant deadline, Interrupt interrupt);
   const Hash& choose_hash(const Event& event, const Seen& seen, Pipeline& out, Instant deadline,
                           Interrupt interrupt);
+  void write_job(Event event, std::int64_t now_ms, Instant deadline, Interrupt interrupt);
   void commit(const Pipeline& writes, Instant deadline, Interrupt interrupt);
 
   const Topology& topology_;

@@ -18,6 +18,7 @@ constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
 constexpr const char* k_last_byte = "4095";  // offset of the last byte read; a foreign value may be huge
+constexpr const char* k_nested_run = "a run within a run of the same lock";
 constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
@@ -48,10 +49,25 @@ Error TransactionSession::needs_scripts(const std::string& what) const {
 }
 
 Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply>& replies) const {
-  enum { time, type, value, pttl, readers, slots, joined, entry, request, fence, queue, marker, marker_pttl };
+  enum {
+    time,
+    type,
+    value,
+    pttl,
+    readers,
+    slots,
+    joined,
+    entry,
+    request,
+    fence,
+    queue,
+    pause,
+    marker,
+    marker_pttl
+  };
   for (std::size_t i = 0; i < replies.size(); ++i) {
-    // Two errors do no harm: a refused TIME, and WRONGTYPE for the value of another program's key.
-    const bool matters = i != time && !(i == value && is_refused_type(replies[i]));
+    // These errors do no harm: a refused TIME or pause, and WRONGTYPE for the value of another program's key.
+    const bool matters = i != time && i != pause && !(i == value && is_refused_type(replies[i]));
     if (matters && replies[i].is_error()) return Unexpected<Fault>(fault_of(replies[i].text));
   }
   Seen seen;
@@ -76,6 +92,7 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   seen.entry = parse_hold_entry(replies[entry].text);
   seen.request = replies[request].text;
   seen.fence = replies[fence].text;
+  seen.pause = parse_pause(replies[pause]);
   seen.first_waiter = replies[queue].text_at(0);
   if (replies.size() > marker && replies[marker].type == Reply::Type::string)
     seen.marker = parse_marker(claim_.once->key, replies[marker].text, replies[marker_pttl].integer);
@@ -100,6 +117,7 @@ Io<TransactionSession::Done> TransactionSession::read_and_write(const Decide& de
   reads.add({"HGET", keys_.requests, id});
   reads.add({"GET", keys_.fence});
   reads.add({"ZRANGE", keys_.queue, "0", "0"});
+  reads.add({"GET", keys_.pause});
   std::vector<std::string_view> watched{keys_.key, keys_.fence, keys_.joined};
   if (claim_.once) {
     reads.add({"GET", once_key_});
@@ -128,6 +146,15 @@ Io<TransactionSession::Done> TransactionSession::read_and_write(const Decide& de
   if (fault) return Unexpected<Fault>(*std::move(fault));
   done.answers = *std::move(answers);
   return done;
+}
+
+Status TransactionSession::check_claim(Instant deadline, Interrupt interrupt) {
+  if (auto error = refusal()) return Unexpected(*std::move(error));
+  if (claim_.ancestors.empty()) return {};
+  const auto stored = client_.command({"GET", keys_.key}, deadline, interrupt);
+  for (const Token& ancestor : claim_.ancestors)
+    if (stored && stored->text == ancestor.value) return Unexpected(needs_scripts(k_nested_run));
+  return {};
 }
 
 std::optional<Error> TransactionSession::refusal() const {
@@ -180,7 +207,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
             fence = seen.entry->fence;
             return writes_of_renewal(seen);
           }
-          if ((seen.is_taken && !is_mine(seen)) || seen.marker) return Pipeline();
+          if ((seen.is_taken && !is_mine(seen)) || seen.marker || seen.pause) return Pipeline();
           fence = std::to_string(std::max(last_fence(seen.fence).value_or(0) + 1, seen.now_us));
           return writes_of_take(seen, fence);
         },
@@ -221,6 +248,11 @@ Result<Attempt> TransactionSession::not_taken(const Seen& seen, bool enqueue, In
     log_no_lock(EventKind::skipped, interrupt);
     return Attempt(Completed{*seen.marker});
   }
+  if (seen.pause) {
+    end_.reason = k_paused_reason;
+    log_no_lock(EventKind::timed_out, interrupt);
+    return Attempt(Busy{.pause = seen.pause});
+  }
   KLOCK_TRY(attempt, busy(seen, deadline, interrupt));
   if (!enqueue) {
     log_no_lock(EventKind::timed_out, interrupt);
@@ -252,7 +284,7 @@ std::optional<Holder> TransactionSession::holder(const Seen& seen, Instant deadl
 
 Result<Attempt> TransactionSession::busy(const Seen& seen, Instant deadline, Interrupt interrupt) {
   for (const Token& ancestor : claim_.ancestors)
-    if (seen.token == ancestor.value) return Unexpected(needs_scripts("a run within a run of the same lock"));
+    if (seen.token == ancestor.value) return Unexpected(needs_scripts(k_nested_run));
   Busy result;
   result.holder = holder(seen, deadline, interrupt);
   result.cooldown = result.holder && result.holder->cooldown;

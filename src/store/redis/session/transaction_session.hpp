@@ -29,6 +29,9 @@ class TransactionSession final : public Hold {
   TransactionSession(const Topology& topology, const std::string& prefix, const Claim& claim,
                      Error no_scripts);
 
+  // Fails as attempt() does for a claim that needs scripts, but takes nothing.
+  Status check_claim(Instant deadline, Interrupt interrupt);
+
   // As in Acquisition.
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
   void cancel(const WaitEnd& end, Instant deadline);
@@ -55,6 +58,7 @@ class TransactionSession final : public Hold {
     // run.
     std::int64_t joined_until = 0;
     std::optional<Marker> marker;
+    std::optional<Pause> pause;
 
     const std::string& occupant() const { return sharer.empty() ? token : sharer; }
   };

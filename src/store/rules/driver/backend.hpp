@@ -68,6 +68,8 @@ class Backend {
   virtual Result<Wake> wait(Instant until, Interrupt interrupt) = 0;
 
   virtual void disconnect() = 0;
+  // For a waiter that needs no connection until its next look. The connection may stay open until wait().
+  virtual void rest() { disconnect(); }
   // How many holders of one lock, and how many of its waiters, may keep their connections between two
   // requests. Known after a read.
   virtual std::size_t kept_connections() const = 0;

@@ -42,6 +42,8 @@ Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
     // A waiter listens from the change on that puts it into the queue, so it misses no wake-up.
     if (const auto& own = decision->memory.own; own && own->state == State::waiting && !own->asleep)
       backend_->listen_for(caller_.id);
+    for (Event& event : decision->change.events)
+      if (event.id == caller_.claim.token.id()) event.job = caller_.claim.job;
     return std::move(decision->change);
   };
   KLOCK_CHECK(transact(*backend_, query, decide, limits, tries_));
@@ -91,12 +93,14 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     Lease* const lease = reply ? std::get_if<Lease>(&*reply) : nullptr;
     if (lease == nullptr) {
       if (!is_waiting()) backend_->finish({deadline, interrupt});
-      const Busy* const busy = reply ? std::get_if<Busy>(&*reply) : nullptr;
+      Busy* const busy = reply ? std::get_if<Busy>(&*reply) : nullptr;
       // The first look does not count the connections, as most waits are over before the second.
       if (is_waiting() && busy != nullptr &&
           (caller_.memory.own->asleep || busy->ahead >= backend_->kept_connections() ||
-           (has_waited && backend_->is_crowded({deadline, interrupt}))))
-        backend_->disconnect();
+           (has_waited && backend_->is_crowded({deadline, interrupt})))) {
+        busy->is_offline = true;
+        backend_->rest();
+      }
       return reply;
     }
     if (tries_.fence != 0) lease->fence = caller_.memory.own->fence = tries_.fence;
@@ -106,13 +110,20 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (lease->deadline <= lease->acquired_at + (lease->joined ? Duration() : caller_.claim.ttl / 2))
       continue;
     tries_.in_doubt = false;
-    // Each lock of a run has a connection of its own, and a few runs with many locks must not fill the store.
-    if (caller_.claim.earlier_locks > backend_->kept_connections() / 2 &&
-        backend_->is_crowded({deadline, interrupt}))
-      is_crowded_ = true;
-    if (caller_.claim.detached || is_crowded_ == true) backend_->disconnect();
+    settle_as_holder({deadline, interrupt});
     return reply;
   }
+}
+
+// Decides whether a new holder keeps its connection.
+void Session::settle_as_holder(Limits limits) {
+  // Each lock of a run has a connection of its own, and a few runs with many locks must not fill the store.
+  if (caller_.claim.earlier_locks > backend_->kept_connections() / 2 && backend_->is_crowded(limits))
+    is_crowded_ = true;
+  // A detached hold may never be released, so its share of the cleaning is done now.
+  if (caller_.claim.detached)
+    backend_->finish({std::min(limits.deadline, BootClock::now() + caller_.claim.ttl / 4), limits.interrupt});
+  if (is_crowded_ == true) backend_->disconnect();
 }
 
 void Session::cancel(const WaitEnd& end, Instant deadline) {

@@ -32,6 +32,7 @@ class Session final : public Hold {
   Query whole_record() const;
   Query own_entries() const;
   bool is_waiting() const;
+  void settle_as_holder(Limits limits);
   Result<Renewal> try_renewal(Extend extend, Limits limits);
   Result<bool> has_news(Limits limits);
   Result<Wake> sleep_as_holder(Instant until, Interrupt interrupt);

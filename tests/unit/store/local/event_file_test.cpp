@@ -159,14 +159,6 @@ TEST_F(EventFileTest, ManyWritersLoseNothing) {
   EXPECT_EQ(names().size(), 801U);
 }
 
-TEST_F(EventFileTest, SelectsByTheStartOfTheName) {
-  for (const char* name : {"gpü:0", "gpü", "x-gpü:1", "a\"b", "gpü:2"})
-    ASSERT_TRUE(file_.append(named(name)));
-  EXPECT_EQ(names({.name_start = "gpü:"}), (Names{"gpü:0", "gpü:2"}));
-  EXPECT_EQ(names({.name_start = "a\""}), Names{"a\"b"});
-  EXPECT_EQ(names({.name_start = "klock:"}), Names{});
-}
-
 TEST_F(EventFileTest, WhatIsNoFileIsAnError) {
   ASSERT_EQ(mkdir(path_.c_str(), 0700), 0);
   EXPECT_FALSE(file_.append(named("a")));

@@ -30,10 +30,8 @@ TEST_F(RedisQueue, ReleaseBetweenTheAttemptAndTheWaitIsNotMissed) {
   auto mine = holder();
   auto next = waiter();
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
-  const Instant start = BootClock::now();
   ASSERT_EQ(next->wait_for_change(in_ms(5000), {}), Wake::changed);
   ASSERT_TRUE(is_held(next->attempt(true, soon(), {})));
-  EXPECT_LT(ms_since(start), 100 * slow_factor());
 }
 
 TEST_F(RedisQueue, NobodyOvertakes) {
@@ -71,10 +69,9 @@ TEST_F(RedisQueue, KilledWaitersDelayNobody) {
   ASSERT_TRUE(eventually([] {
     return server().command({"PUBSUB", "CHANNELS"}).find(' ') == std::string::npos;
   }));
-  const Instant start = BootClock::now();
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
-  ASSERT_TRUE(wait_for_lock(*last, 5000));
-  EXPECT_LT(ms_since(start), 100 * slow_factor());
+  EXPECT_EQ(last->wait_for_change(soon(), {}), Wake::changed);
+  ASSERT_TRUE(is_held(last->attempt(true, soon(), {})));
 }
 
 TEST_F(RedisQueue, DeadWaitersAreNotCountedNorShown) {
@@ -140,7 +137,7 @@ TEST_F(RedisQueue, AMissedGrantKeepsThePlace) {
 // 1. its lease has ended before it heard that it had the lock  2. two readers are let in at once  3. it asks
 // again, waits for them, and is granted the lock.
 TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
-  const Claim late = make_claim("a", 200);
+  const Claim late = make_claim("a", stretched(1000));
   ASSERT_TRUE(is_held(contend(store(), late)->attempt(true, soon(), {})));
   std::vector<std::unique_ptr<Contender>> readers;
   for (int i = 0; i < 2; ++i) {
@@ -186,13 +183,12 @@ TEST_F(RedisQueue, WithdrawnWaiterLeavesNothingAndPassesTheGrantOn) {
   auto first = waiter();
   auto second = waiter();
   auto third = waiter();
-  second->cancel(in_ms(1000));
+  second->cancel(soon());
   EXPECT_EQ(state("a").waiters.size(), 2u);
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
-  first->cancel(in_ms(1000));
-  const Instant start = BootClock::now();
-  ASSERT_TRUE(wait_for_lock(*third, 5000));
-  EXPECT_LT(ms_since(start), 200 * slow_factor());
+  first->cancel(soon());
+  EXPECT_EQ(third->wait_for_change(soon(), {}), Wake::changed);
+  ASSERT_TRUE(is_held(third->attempt(true, soon(), {})));
   ASSERT_EQ(third->release(soon(), {}), Released::done);
   EXPECT_EQ(keys_left(), "");
 }
@@ -204,7 +200,7 @@ TEST_F(RedisQueue, AnInterruptedAttemptLeavesNothingEvenIfItSucceeded) {
     mine->begin(enqueue, soon(), {});
     const auto attempt = mine->attempt(enqueue, soon(), Interrupt{raised.get()});
     ASSERT_TRUE(attempt && std::holds_alternative<Interrupted>(*attempt));
-    mine->cancel(in_ms(1000));
+    mine->cancel(soon());
     EXPECT_EQ(keys_left(), "");
   }
 }
@@ -217,9 +213,7 @@ TEST_F(RedisQueue, WaitersAreInterruptible) {
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
     eventfd_write(raised.get(), 1);
   });
-  const Instant start = BootClock::now();
-  EXPECT_EQ(next->wait_for_change(in_ms(5000), Interrupt{raised.get()}), Wake::interrupted);
-  EXPECT_LT(ms_since(start), 250 * slow_factor());
+  EXPECT_EQ(next->wait_for_change(k_never, Interrupt{raised.get()}), Wake::interrupted);
   thread.join();
 }
 

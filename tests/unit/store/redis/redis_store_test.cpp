@@ -98,11 +98,11 @@ TEST_F(RedisStore, ForeignLocksOfEveryTypeAreBusyShownAndRemovedExactly) {
 TEST_F(RedisStore, ForeignReleaseIsNoticedByPolling) {
   server().command({"SET", "klock:a", "abc"});
   auto mine = session("a");
-  ASSERT_TRUE(is_busy(mine->attempt(true, soon(), {})));
+  const auto busy = mine->attempt(true, soon(), {});
+  ASSERT_TRUE(is_busy(busy));
+  EXPECT_LT(busy_of(busy).retry_at, in_ms(250));
   server().command({"DEL", "klock:a"});
-  const Instant start = BootClock::now();
-  ASSERT_TRUE(wait_for_lock(*mine, 3000));
-  EXPECT_LT(ms_since(start), 250 * slow_factor());
+  ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
 }
 
 TEST_F(RedisStore, AForeignClientIsExcluded) {

@@ -260,9 +260,10 @@ TEST_F(RedisSession, WaitingForMoreThanALeaseGivesAFullLease) {
   ASSERT_TRUE(is_held(first->attempt(true, soon(), {})));
   auto waiter = session("a", 500);
   ASSERT_TRUE(wait_for_lock(*waiter, 3000));
+  const Instant sent = BootClock::now();
   const auto attempt = waiter->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(attempt));
-  EXPECT_GT(lease_of(attempt).deadline, in_ms(400));
+  EXPECT_GT(lease_of(attempt).deadline, sent + Milliseconds(400));
 }
 
 TEST_F(RedisSession, LostAuxiliaryKeysAreRepaired) {

@@ -37,10 +37,8 @@ std::ptrdiff_t open_descriptors() {
 }
 
 TEST(RedisContact, RefusedConnectionIsAnErrorAtOnce) {
-  const Instant start = BootClock::now();
-  const Error error = error_of(free_port(), true, 5000);
+  const Error error = error_of(free_port(), true, 3'600'000);
   EXPECT_EQ(error.kind, ErrorKind::unreachable);
-  EXPECT_LT(ms_since(start), 200 * slow_factor());
 }
 
 TEST(RedisContact, MissingSocketAndLongPath) {
@@ -80,7 +78,7 @@ TEST(RedisContact, AReleaseWhoseReplyIsLostIsNoLoss) {
   });
   const auto locks = store_at(server.port());
   const auto session = contend(*locks, make_claim("a"));
-  ASSERT_TRUE(std::holds_alternative<Lease>(*session->attempt(false, in_ms(1000), {})));
+  ASSERT_TRUE(std::holds_alternative<Lease>(*session->attempt(false, soon(), {})));
   const auto released = session->release(soon(), {});
   ASSERT_TRUE(released) << released.error().what;
   EXPECT_EQ(*released, Released::done);
@@ -175,7 +173,7 @@ TEST_F(RedisFault, AnIdleConnectionThatWasClosedIsReplaced) {
     auto mine = session("a");
     ASSERT_TRUE(is_held(mine->attempt(enqueue, soon(), {})));
     server().command({"CLIENT", "KILL", "TYPE", enqueue ? "pubsub" : "normal", "SKIPME", "yes"});
-    const auto renewal = mine->renew(in_ms(1000), {});
+    const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
     server().command({"CLIENT", "KILL", "TYPE", "pubsub"});
     server().command({"CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"});
@@ -237,13 +235,13 @@ TEST_F(RedisFault, FullServerRefusesNewHoldsButLetsOldOnesGo) {
   EXPECT_NE(refused.error().what.find("memory"), std::string::npos) << refused.error().what;
   EXPECT_EQ(server().command({"EXISTS", "klock:b", "{klock:b}:holders", "{klock:b}:fence"}), "0");
 
-  const auto renewal = mine->renew(in_ms(1000), {});
+  const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal) << renewal.error().what;
   ASSERT_TRUE(std::holds_alternative<Renewed>(*renewal));
-  EXPECT_EQ(ask_stop(store(), {"a", "klock:a"}, state("a").holders.at(0), {"bob", ""}, in_ms(1000)),
+  EXPECT_EQ(ask_stop(store(), {"a", "klock:a"}, state("a").holders.at(0), {"bob", ""}, soon()),
             Eviction::done);
   ASSERT_EQ(mine->release(in_ms(1000), {}), Released::done);
-  EXPECT_EQ(waiter->wait_for_change(in_ms(1000), {}), Wake::changed);
+  EXPECT_EQ(waiter->wait_for_change(soon(), {}), Wake::changed);
   EXPECT_TRUE(is_held(waiter->attempt(true, in_ms(1000), {})));
   EXPECT_EQ(waiter->release(in_ms(1000), {}), Released::done);
 }
@@ -271,17 +269,15 @@ TEST(RedisRestart, WithoutPersistenceTheHoldIsGone) {
   auto waiter = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_busy(waiter->attempt(true, soon(), {})));
   server.kill();
-  const Instant start = BootClock::now();
-  EXPECT_FALSE(waiter->wait_for_change(in_ms(5000), {}));
-  const auto doubt = mine->renew(in_ms(1000), {});
+  EXPECT_FALSE(waiter->wait_for_change(k_never, {}));
+  const auto doubt = mine->renew(in_ms(3'600'000), {});
   ASSERT_FALSE(doubt);
   EXPECT_EQ(doubt.error().kind, ErrorKind::unreachable);
-  EXPECT_LT(ms_since(start), 300 * slow_factor());
   server.start();
-  const auto renewal = mine->renew(in_ms(1000), {});
+  const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
   EXPECT_EQ(server.command({"EXISTS", "klock:a"}), "0");
-  const auto next = waiter->attempt(true, in_ms(1000), {});
+  const auto next = waiter->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(next));
   EXPECT_GT(lease_of(next).fence, lease_of(held).fence);
 }

@@ -103,7 +103,7 @@ TEST_F(RedisTransactionSession, ReadersWhoseMarkIsGoneAreNotPassedOver) {
 }
 
 TEST_F(RedisTransactionSession, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
-  Claim claim = make_claim("a", 200);
+  Claim claim = make_claim("a", stretched(1000));
   claim.mode = Mode::shared;
   auto expired = contend(store(), claim);
   ASSERT_TRUE(is_held(once(*expired)));

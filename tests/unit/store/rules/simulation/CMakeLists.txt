@@ -8,7 +8,7 @@ target_link_options(klock_simulation PRIVATE LINKER:--wrap=_ZN5klock9BootClock3n
                     LINKER:--wrap=_ZN5klock10wait_readyEisNSt6chrono10time_pointINS_9BootClockENS0_8durationIlSt5ratioILl1ELl1000000000EEEEEENS_9InterruptE)
 if(KLOCK_SANITIZE)
   target_compile_definitions(klock_simulation PRIVATE KLOCK_SANITIZED)
-  set(filter --gtest_filter=Simulation.*)  # a planted bug may need more steps than a sanitizer has time for
+  set(filter --gtest_filter=-SimulationFinds.*)  # a planted bug may need more steps than a sanitizer has time for
 else()
   target_compile_options(klock_simulation PRIVATE -O1)  # unlike other tests, it takes longer to run than to optimise
 endif()

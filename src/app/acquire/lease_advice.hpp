@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+// The texts about a lease in trouble that `run` and the keeper share.
+#pragma once
+
+#include "config/settings.hpp"
+
+#include <string>
+
+namespace klock {
+
+inline constexpr char k_reclaimed_text[] =
+    "its record was missing from the store and has been restored; klock has found no trace of an exclusive "
+    "hold meanwhile";
+
+// Returns a hint such as "trying again; if that fails, WHAT in 4.9s". `when` is the time at which `what` will
+// happen.
+std::string describe_countdown(const std::string& what, Instant when);
+
+// Returns advice for a user whose work was stopped by an outage: a longer --ttl, and the outage that a job
+// survives with it.
+// A hold that `has_joined` another may also have ended because nobody renews that one.
+std::string advise_longer_lease(const Settings& settings, bool has_joined);
+
+// The longest outage that a running job survives. From one second on, it is rounded down to whole seconds.
+std::chrono::milliseconds survived_outage(const Settings& settings);
+
+}  // namespace klock

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: MIT
+#include "app/settings/sandbox_warning.hpp"
+
+#include "proc/mounts.hpp"
+#include "proc/process_facts.hpp"
+#include "util/environment.hpp"
+
+#include <unistd.h>
+
+namespace klock {
+namespace {
+
+// The setting of systemd that has made `mount` for our service alone, or "". A container that has inherited a
+// service's variables counts as a host of its own.
+std::string setting_behind(const Mount& mount) {
+  if (mount.root.find("/systemd-private-") != std::string::npos) return "PrivateTmp";
+  if (mount.root.find("/systemd/inaccessible/") != std::string::npos) return "InaccessiblePaths";
+  const bool is_temporary = mount.type == "tmpfs" && facts_of(1).value_or(ProcessFacts{}).name == "systemd" &&
+                            lacks_file_system(1, mount);
+  return is_temporary ? "TemporaryFileSystem" : "";
+}
+
+}  // namespace
+
+std::string warning_of_sandbox(const std::string& directory) {
+  if (variable_text("INVOCATION_ID").empty()) return {};
+  // In the default store, this directory alone is enough to exclude all other jobs.
+  std::string path = directory.empty() ? "/run/lock/klock.all" : directory;
+  while (path.starts_with('/') && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
+  const std::string setting = setting_behind(mount_of(path).value_or(Mount{}));
+  if (setting.empty()) return {};
+  return "warning: with " + setting + ", the store excludes nobody outside of this service";
+}
+
+}  // namespace klock

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+#include "app/stop/unstoppable.hpp"
+
+#include "proc/procfs.hpp"
+#include "supervise/program.hpp"
+#include "supervise/signal_permission.hpp"
+#include "supervise/signals.hpp"
+#include "util/small_file.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <set>
+
+namespace klock {
+namespace {
+
+constexpr char k_may_overlap[] = ": if the lock is lost it may keep running beside the next holder";
+
+std::string how_to_reach() {
+  return geteuid() == 0 ? "give klock the capability CAP_KILL"
+                        : "start klock as that user: sudo klock run ...";
+}
+
+// Returns the path of the program that the shell command `text` begins with, or "" if its first word is no
+// program.
+std::string first_program_of(const std::string& text) {
+  const std::size_t begin = std::min(text.find_first_not_of(" \t\n"), text.size());
+  const auto found = find_program(text.substr(begin, text.find_first_of(" \t\n;&|", begin) - begin));
+  return std::holds_alternative<std::string>(found) ? std::get<std::string>(found) : "";
+}
+
+}  // namespace
+
+std::string name_process(pid_t pid) {
+  std::string name = read_small_file("/proc/" + std::to_string(pid) + "/comm", 64);
+  if (name.ends_with('\n')) name.pop_back();
+  return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
+}
+
+std::string describe_survivors(const std::vector<ProcessFacts>& processes) {
+  constexpr std::size_t k_most_named = 4;
+  std::set<pid_t> seen{processes.front().pid};
+  std::string others;
+  for (const ProcessFacts& one : processes)
+    if (seen.insert(one.pid).second && seen.size() <= k_most_named)
+      others += (others.empty() ? ", as does " : ", ") + name_process(one.pid);
+  if (seen.size() > k_most_named) others += " and " + std::to_string(seen.size() - k_most_named) + " more";
+  return name_process(processes.front().pid) + " goes on without the lock" + others;
+}
+
+std::optional<Warning> warn_of_program(const std::string& program,
+                                       const std::optional<std::string>& shell_command) {
+  if (may_signal_all()) return std::nullopt;
+  const std::string path = shell_command ? first_program_of(*shell_command) : program;
+  if (!runs_as_other_user(path)) return std::nullopt;
+  return Warning{path + " is set-user-ID, and klock cannot stop what runs as another user" + k_may_overlap,
+                 how_to_reach()};
+}
+
+Warning warn_of_process(pid_t pid) {
+  return {
+      "klock cannot stop the command's " + name_process(pid) + ", which runs as another user" + k_may_overlap,
+      how_to_reach()};
+}
+
+Warning warn_of_denied_signal(const SignalDenied& refusal) {
+  const std::string what = "SIG" + signal_name(refusal.signal) + " to " + name_process(refusal.pid) +
+                           " was refused (not permitted), as it runs as another user";
+  const std::string by_hand = "sudo kill -" + signal_name(refusal.signal) + " " + std::to_string(refusal.pid);
+  if (refusal.of == SignalDenied::Of::forwarding) return {what, "send it yourself: " + by_hand};
+  return {"cannot stop the command: " + what,
+          "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
+}
+
+Status GuardRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
+  if (!store.capabilities().leases) return {};
+  claim.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
+  holds_.push_back(store.attach(claim));
+  // The hold may be an ancestor's, with a shorter lease than our ttl. Marking it as joined makes the renewer
+  // go by the time that is left, and not by the ttl.
+  const Lease lease{.acquired_at = BootClock::now(), .deadline = deadline, .joined = true};
+  renewers_.push_back(std::make_unique<Renewer>(
+      *holds_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));
+  renewers_.back()->report_ends_only();
+  return renewers_.back()->start();
+}
+
+}  // namespace klock

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+// What `klock jobs` shows of a job: its record, judged beside the present state of its locks. Pure.
+#pragma once
+
+#include "lease/jobs/job_record.hpp"
+
+namespace klock {
+
+// The first that applies counts.
+enum class JobState { paused, damaged, late, running, failed, ok };
+std::string_view job_state_name(JobState state);
+
+struct JobStatus {
+  std::string name;  // for a job of `klock flock`, the path
+  JobState state = JobState::ok;
+  std::int64_t now_ms = 0;  // by the store's clock, like the other times
+  std::optional<Milliseconds> expect = {};
+  std::optional<std::int64_t> last_success_ms = {};
+  std::optional<Pause> pause = {};
+  std::vector<JobRun> runs = {};       // the last results, the newest first
+  std::optional<JobRun> current = {};  // the oldest run that is under way
+};
+
+// `dead` has the ids of the open runs whose holds have ended. Those runs have failed.
+JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead, std::optional<Pause> pause,
+                     std::int64_t now_ms);
+
+}  // namespace klock

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: MIT
+// The output of `klock jobs`. Each text ends in a newline, unless it is empty, and is safe for a terminal.
+#pragma once
+
+#include "lease/jobs/job_status.hpp"
+
+namespace klock {
+
+std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour);
+// One message for each job that is late, or whose record is damaged.
+std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& store);
+// For `klock status`: an indented line, or "" if the job has no result.
+std::string last_run_line(const JobStatus& job);
+
+std::string jobs_json(const std::vector<JobStatus>& jobs);  // see klock-json(5)
+std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::string& store);
+
+}  // namespace klock

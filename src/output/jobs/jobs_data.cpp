@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: MIT
+// The output of `klock jobs` for programs; see output/jobs/jobs.hpp.
+#include "output/jobs/jobs.hpp"
+#include "output/json.hpp"
+#include "output/prometheus.hpp"
+
+#include <functional>
+
+namespace klock {
+
+std::string jobs_json(const std::vector<JobStatus>& jobs) {
+  Json all = Json::array();
+  for (const JobStatus& job : jobs) {
+    Json runs = Json::array();
+    for (const JobRun& run : job.runs)
+      runs.push_back({{"start", utc_time(run.start_ms)},
+                      {"host", run.host},
+                      {"user", run.user},
+                      {"held_ms", ms_or_null(run.held)},
+                      {"succeeded", run.succeeded},
+                      {"result", run.result}});
+    all.push_back(
+        {{"name", job.name},
+         {"state", job_state_name(job.state)},
+         {"expect_ms", ms_or_null(job.expect)},
+         {"last_success", job.last_success_ms ? Json(utc_time(*job.last_success_ms)) : Json(nullptr)},
+         {"paused", job.pause ? pause_json(*job.pause) : Json(nullptr)},
+         {"runs", std::move(runs)}});
+  }
+  return indented(all);
+}
+
+std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::string& store) {
+  // Two names may give the same label, and a duplicate series makes the whole scrape fail.
+  std::map<std::string, const JobStatus*> labelled;
+  for (const JobStatus& job : jobs)
+    if (const JobStatus*& shown =
+            labelled["{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) + "\"} "];
+        shown == nullptr || job.state == JobState::late)
+      shown = &job;
+  std::string text;
+  const auto gauge = [&](const char* name, const char* help,
+                         const std::function<std::string(const JobStatus&)>& value_of) {
+    text += metric_header(name, help, "gauge");
+    for (const auto& [labels, job] : labelled)
+      if (const std::string value = value_of(*job); !value.empty())
+        text.append(name).append(labels).append(value) += '\n';
+  };
+  gauge("klock_job_last_success_timestamp_seconds", "When the job last succeeded; 0 if it never has.",
+        [](const JobStatus& job) {
+          return metric_seconds(static_cast<std::uint64_t>(job.last_success_ms.value_or(0)));
+        });
+  gauge("klock_job_last_duration_seconds", "How long the last run held its lock.", [](const JobStatus& job) {
+    const auto held = job.runs.empty() ? std::nullopt : job.runs.front().held;
+    return held ? metric_seconds(static_cast<std::uint64_t>(held->count())) : "";
+  });
+  gauge("klock_job_late", "1 if the job has had no success within its --expect.",
+        [](const JobStatus& job) { return job.state == JobState::late ? "1" : "0"; });
+  gauge("klock_job_paused", "1 if the job is paused.",
+        [](const JobStatus& job) { return job.pause ? "1" : "0"; });
+  return text;
+}
+
+}  // namespace klock

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: MIT
+// The output of `klock jobs` for people; see output/jobs/jobs.hpp.
+#include "output/display_width.hpp"
+#include "output/escape.hpp"
+#include "output/human_time.hpp"
+#include "output/jobs/jobs.hpp"
+#include "output/message.hpp"
+#include "output/table.hpp"
+#include "util/text/number.hpp"
+#include "util/text/wall_time.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_usual_columns = 80;
+
+// "today 03:00", "Jan 2 06:00", or only the date after half a year, as in ls(1).
+std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
+  const std::string time = local_time(wall_ms);
+  if (time.empty()) return "-";
+  std::string date = time.substr(0, 10);
+  if (local_time(now_ms).starts_with(date)) return "today" + time.substr(10, 6);
+  if (Milliseconds(now_ms - wall_ms) > std::chrono::days(180)) return date;
+  const std::string months = "JanFebMarAprMayJunJulAugSepOctNovDec";
+  return months.substr(3 * (leading_number<std::size_t>(time.substr(5)) - 1), 3) + " " +
+         std::to_string(leading_number<int>(time.substr(8))) + time.substr(10, 6);
+}
+
+std::string last_success_of(const JobStatus& job) {
+  if (!job.last_success_ms) return "never";
+  const std::int64_t age = std::max<std::int64_t>(job.now_ms - *job.last_success_ms, 0) / 1000;
+  if (age < 60) return std::to_string(age) + "s ago";
+  if (age < 3600) return std::to_string(age / 60) + "m ago";
+  return age / 3600 < 48 ? std::to_string(age / 3600) + "h ago" : std::to_string(age / 86400) + " days ago";
+}
+
+std::string describe_job_run(const JobRun& run) {
+  return local_time(run.start_ms) + " by " + escape_text(run.user + "@" + run.host, 300) + ", " +
+         escape_text(run.result, 100) + (run.held ? " after " + human_duration(*run.held) : "");
+}
+
+TableRow job_row(const JobStatus& job) {
+  TableRow row{escape_text(job.name),
+               std::string(job_state_name(job.state)),
+               "-",
+               "-",
+               "-",
+               "-",
+               last_success_of(job),
+               ""};
+  for (const JobRun& run : job.runs) row.back().insert(0, run.succeeded ? "+" : "x");
+  if (job.runs.empty()) row.back() = "-";
+  if (!job.current && job.runs.empty()) return row;
+  const JobRun& run = job.current ? *job.current : job.runs.front();
+  row[2] = day_and_time(run.start_ms, job.now_ms);
+  row[3] = escape_text(run.host.substr(0, run.host.find('.')), 64);
+  if (run.held) row[4] = human_duration(*run.held);
+  row[5] = escape_text(run.result, 64);
+  return row;
+}
+
+const char* colour_of(JobState state) {
+  if (state == JobState::ok) return "\033[32m";
+  if (state == JobState::running) return "\033[36m";
+  return state == JobState::paused ? "\033[33m" : "\033[31m";
+}
+
+}  // namespace
+
+std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour) {
+  if (jobs.empty()) return {};
+  std::vector<TableRow> rows{
+      {"JOB", "STATE", "LAST RUN", "HOST", "TOOK", "RESULT", "LAST SUCCESS", "RECENT"}};
+  for (const JobStatus& job : jobs) rows.push_back(job_row(job));
+  const auto fits = [](const std::string& line) { return display_width(line) <= k_usual_columns; };
+  std::vector<std::string> lines = aligned(rows);
+  if (!std::ranges::all_of(lines, fits))
+    if (auto narrow = aligned(rows, 1); std::ranges::all_of(narrow, fits)) lines = std::move(narrow);
+  std::string text = lines.front() + "\n";
+  for (std::size_t i = 1; i < lines.size(); ++i) {
+    const std::size_t state_at = lines[i].find_first_not_of(' ', rows[i][0].size());
+    if (has_colour)
+      lines[i].insert(state_at + rows[i][1].size(), "\033[0m").insert(state_at, colour_of(jobs[i - 1].state));
+    text += lines[i] + "\n";
+  }
+  return text;
+}
+
+std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& store) {
+  std::string text;
+  for (const JobStatus& job : jobs) {
+    if (job.state == JobState::damaged)
+      text += about(job.name, "its record is damaged", store, "the job's next run mends it") + "\n";
+    if (job.state != JobState::late) continue;
+    const std::string what = "late: expected every " + human_duration(job.expect.value_or(Milliseconds())) +
+                             ", last success " +
+                             (job.last_success_ms ? local_time(*job.last_success_ms) : "never");
+    std::string last = job.runs.empty() ? "" : "last run " + describe_job_run(job.runs.front());
+    if (job.current)
+      last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);
+    text += about(job.name, what, store, last) + "\n";
+  }
+  return text;
+}
+
+std::string last_run_line(const JobStatus& job) {
+  return job.runs.empty() ? "" : "  last run " + describe_job_run(job.runs.front()) + "\n";
+}
+
+}  // namespace klock

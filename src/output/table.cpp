@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: MIT
+#include "output/table.hpp"
+
+#include "output/display_width.hpp"
+
+#include <algorithm>
+
+namespace klock {
+
+std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap) {
+  std::vector<std::size_t> widths(rows.empty() ? 0 : rows.front().size());
+  for (const TableRow& row : rows)
+    for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], display_width(row[i]));
+  std::vector<std::string> lines;
+  for (const TableRow& row : rows) {
+    std::string& line = lines.emplace_back();
+    for (std::size_t i = 0; i + 1 < row.size(); ++i)
+      line.append(row[i]).append(widths[i] - display_width(row[i]) + gap, ' ');
+    line += row.back();
+  }
+  return lines;
+}
+
+}  // namespace klock

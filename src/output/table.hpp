@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: MIT
+// Aligns rows of text that is safe for a terminal (output/escape.hpp).
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace klock {
+
+using TableRow = std::vector<std::string>;
+
+// Returns one line for each row, without a newline. `gap` is the least number of blanks between two cells.
+// All rows have the same number of cells.
+std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap = 2);
+
+}  // namespace klock

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: MIT
+// A claim that waits over a shared connection, and takes that connection along when it becomes a hold.
+#pragma once
+
+#include "store/postgres/postgres_backend.hpp"
+#include "store/rules/driver/session.hpp"
+
+namespace klock::postgres {
+
+class PostgresAcquisition final : public Acquisition {
+ public:
+  PostgresAcquisition(std::unique_ptr<PostgresBackend> backend, Claim claim)
+      : backend_(*backend),
+        session_(std::make_unique<rules::Session>(std::move(backend), std::move(claim))) {}
+
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    backend_.join_connection();
+    return session_->attempt(enqueue, deadline, interrupt);
+  }
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
+    return session_->wait_for_change(until, interrupt);
+  }
+  void cancel(const WaitEnd& end, Instant deadline) override { session_->cancel(end, deadline); }
+  std::unique_ptr<Hold> take_hold() override {
+    backend_.take_connection();
+    return std::move(session_);
+  }
+
+ private:
+  PostgresBackend& backend_;  // belongs to the session
+  std::unique_ptr<rules::Session> session_;
+};
+
+}  // namespace klock::postgres

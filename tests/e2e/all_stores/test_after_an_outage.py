@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: MIT
+"""No work twice, and no waiter asleep, after the store was away or has forgotten everything."""
+import signal
+
+import pytest
+from support.proc import SLOW, wait_until
+from support.records import story
+from support.runner import let_go
+
+NIGHTLY = ["--once", "today", "--if-unavailable", "wait"]
+UNTIL_GO = "until [ -e go ]; do sleep 0.02; done"
+deep = pytest.mark.deep
+
+
+def start_job(klock, *options, then="true"):
+    return klock.hold("n", *NIGHTLY, "--ttl", f"{2 * SLOW}s", *options, command=f"{UNTIL_GO}; {then}")
+
+
+def outlast_the_lease(klock, job):
+    klock.let("go")
+    wait_until(lambda: "to set the mark" in job.err, timeout=10, what="the lease is over")
+
+
+@deep
+@pytest.mark.parametrize("kind, away, back", [("redis", "kill", "start"), ("redis", "freeze", "thaw"), ("postgres", "crash", "start")])
+def test_a_success_during_a_long_outage_is_not_repeated(request, make_klock, kind, away, back):
+    server = request.getfixturevalue(kind)
+    klock = make_klock(server.url)
+    job = start_job(klock)
+    (waiter,) = klock.queue("n", 1, "echo", "again", options=NIGHTLY)
+    getattr(server, away)()
+    newcomer = klock.start("run", *NIGHTLY, "n", "echo", "again")
+    outlast_the_lease(klock, job)
+    wait_until(lambda: "waiting for it" in waiter.err and "waiting for it" in newcomer.err, timeout=20, what="both know of the outage")
+    getattr(server, back)()
+    assert job.wait() == 0 and "is set now" in job.err
+    assert [(run.wait(20), run.out) for run in (waiter, newcomer)] == [(0, "")] * 2
+    assert klock.is_free("n") and story(klock) == ["ok", "exit 0"]
+
+
+def test_a_server_that_returns_empty_gets_the_mark(on_redis, redis):
+    job = start_job(on_redis)
+    redis.kill()
+    outlast_the_lease(on_redis, job)
+    redis.start()
+    assert job.wait() == 0 and on_redis.run("run", *NIGHTLY, "n", "false").status == 0
+
+
+@deep
+@pytest.mark.parametrize("end", ["signal", "wait"])
+def test_the_tries_end(on_redis, redis, end):
+    job = start_job(on_redis, "-w", f"{3 * SLOW}s" if end == "wait" else "1h")
+    redis.kill()
+    outlast_the_lease(on_redis, job)
+    if end == "signal":
+        job.send(signal.SIGTERM)
+    assert job.wait() == 0 and "may be missing" in job.err
+
+
+@deep
+def test_a_failure_during_an_outage_is_repeated(on_redis, redis):
+    job = start_job(on_redis, then="exit 3")
+    (waiter,) = on_redis.queue("n", 1, "echo", "again", options=NIGHTLY)
+    redis.kill()
+    on_redis.let("go")
+    assert job.wait() == 3 and "mark" not in job.err
+    redis.start()
+    assert (waiter.wait(), waiter.out) == (0, "again\n")
+
+
+@deep
+def test_a_waiter_notices_a_forgotten_queue_and_lets_the_holder_reclaim(on_redis, client):
+    options = ["--ttl", "10m", "--on-gone", "reclaim"]
+    holder = on_redis.hold("n", *options)
+    (waiter,) = on_redis.queue("n", 1, options=options)
+    holder.send(signal.SIGSTOP)
+    client.flushdb()
+    client.config_resetstat()
+    wait_until(lambda: client.info("commandstats").get("cmdstat_evalsha", {}).get("calls", 0) > 2, timeout=20, what="the waiter looks")
+    holder.send(signal.SIGCONT)
+    wait_until(lambda: on_redis.waiters("n") == 1, what="both are back")
+    let_go(holder)
+    assert waiter.wait() == 0

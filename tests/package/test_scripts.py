@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: MIT
+"""quickstart, make-packages and the CMake files on systems that lack something. They build a tiny program in place of klock."""
+
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+from packages import TOP, said_by
+
+COPIED = ["CHANGELOG.md", "CMakeLists.txt", "CMakePresets.json", "LICENSE", "completions", "packaging", "src/cmake",
+          "src/store/postgres/wire", "build/libpq"]
+TARGETS = """add_library(klock_store_postgres main.cpp)
+add_executable(klock main.cpp)
+set_target_properties(klock PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
+"""
+PROGRAM = "#include <stdio.h>\nint main(int, char** words) { while (*++words) puts(*words); }\n"
+DYNAMIC = "packaging/quickstart: building a dynamic klock, as a static link is not possible here: "
+
+
+class System:
+    """A checkout, and a PATH with this machine's programs except those that install packages."""
+
+    def __init__(self, top):
+        self.top = top
+        subprocess.run(["cp", "-rL", "--parents", *(name for name in COPIED if (TOP / name).exists()), top], cwd=TOP, check=True)
+        self.write("src/CMakeLists.txt", TARGETS)
+        self.write("src/main.cpp", PROGRAM)
+        (top / "bin").mkdir()
+        for program in pathlib.Path("/usr/bin").iterdir():
+            (top / "bin" / program.name).symlink_to(program)
+        self.remove("apt-get", "dpkg-query", "sudo")
+        self.env = {"PATH": f"{top}/bin", "TMPDIR": str(top), "PKG_CONFIG_PATH": str(top)}
+
+    def write(self, name, text):
+        path = self.top / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)  # It may be a link to a real program.
+        path.write_text(text)
+        return path
+
+    def script(self, name, text):
+        self.write(name, f"#!/bin/sh\n{text}\n").chmod(0o755)
+
+    def remove(self, *programs):
+        for name in programs:
+            (self.top / "bin" / name).unlink(missing_ok=True)
+
+    def library(self, name, version, libs=""):
+        self.write(f"{name}.pc", f"Name: {name}\nDescription:\nVersion: {version}\nLibs: {libs}\n")
+
+    def run(self, *command, status=0):
+        ran = subprocess.run(command, cwd=self.top, env=self.env, capture_output=True, text=True, timeout=600)
+        assert ran.returncode == status, ran.stdout + ran.stderr
+        return ran
+
+    def quickstart(self, status=0):
+        """The lines of its standard error."""
+        ran = self.run("packaging/quickstart", "job", status=status)
+        assert ran.stdout == ("" if status else "run\njob\n")
+        return ran.stderr.splitlines()
+
+    def is_static(self):
+        return "INTERP" not in said_by("readelf", "--program-headers", self.top / "build/release/klock")
+
+
+@pytest.fixture
+def system(tmp_path):
+    yield System(tmp_path)
+    shutil.rmtree(tmp_path / "bin")
+
+
+def test_without_apt_and_ninja_it_builds_silently(system):
+    system.remove("ninja")
+    assert system.quickstart() == []
+    assert system.is_static()
+    assert not list(system.top.glob("*.log"))
+
+
+def test_a_missing_archive_gives_a_dynamic_program_but_no_package(system):
+    system.library("hiredis", "1.2", "-lnowhere")
+    assert system.quickstart() == [DYNAMIC + "libnowhere.a is missing"]
+    assert not system.is_static()
+    assert "libnowhere.a is missing" in system.run("packaging/make-packages", "out", status=1).stderr
+
+
+def test_a_libpq_that_needs_unknown_functions_gives_a_dynamic_program(system):
+    system.write("src/store/postgres/wire/library.cpp", "")
+    (line,) = system.quickstart()
+    assert line.startswith(DYNAMIC + "undefined reference to ")
+    assert not system.is_static()
+
+
+def test_all_missing_programs_are_named(system):
+    system.remove("cmake", "make", "ninja")
+    (line,) = system.quickstart(status=70)
+    assert "missing programs: cmake make;" in line
+
+
+def test_all_missing_libraries_are_named(system):
+    system.env["PKG_CONFIG_LIBDIR"] = str(system.top)
+    system.library("libmd", "1.0")
+    system.library("libpq", "13.9")
+    _, cause = system.quickstart(status=70)
+    assert cause == ("packaging/quickstart: missing libraries: hiredis, libpq>=14, libutf8proc, openssl>=3; "
+                     "install their development packages (see man/klock-platforms.7.md)")
+
+
+def test_a_failed_build_ends_with_its_cause_and_keeps_its_log(system):
+    for source, words in ("#error too new\n", "error: #error too new"), ("int f();\nint main() { f(); }\n", "reference to `f()'"):
+        system.write("src/main.cpp", source)
+        first, cause = system.quickstart(status=70)
+        assert cause.endswith(words)
+        assert words in pathlib.Path(first.split(" is in ")[1]).read_text()
+
+
+def test_a_failure_of_apt_ends_with_its_cause(system):
+    system.script("bin/dpkg-query", "exit 1")
+    system.script("bin/sudo", 'exec "$@"')
+    system.script("bin/apt-get", "seq 500; echo 'E: Could not get lock' >&2; seq 5; exit 100")
+    first, cause = system.quickstart(status=70)
+    assert "cannot install the packages" in first
+    assert cause == "packaging/quickstart: E: Could not get lock"
+
+
+def test_without_apt_the_packages_are_only_named(system):
+    named = set(system.run("packaging/install-packages", "test").stderr.split())
+    assert {"cmake", "redis-server"} <= named and "npm" not in named
+
+
+def test_packages_are_made_without_an_order_of_sections(system):
+    system.script("bin/cpack", "mkdir -p out/_CPack_Packages && build/release/klock packed")
+    for generator in "exit 1", 'echo nonsense >"$2"':
+        system.script("tests/bench/hot_sections.py", generator)
+        ran = system.run("packaging/make-packages", "out")
+        assert "stay unordered" in ran.stderr and ran.stdout.endswith("packed\n")
+
+
+def test_the_plain_build_needs_no_further_tools_and_obeys_a_packager(system):
+    def flags(*options):
+        system.run("cmake", "-B", "build", "-DCMAKE_IGNORE_PATH=/usr/bin;/bin;/usr/local/bin", *options)
+        return set((system.top / "build/compile_commands.json").read_text().split())
+
+    system.remove("lowdown", "ninja")
+    ours = {"-Os", "-D_FORTIFY_SOURCE=2"}
+    assert ours <= flags()
+    assert "KLOCK_LOWDOWN-NOTFOUND" in (system.top / "build/CMakeCache.txt").read_text()
+    system.run("cmake", "--build", "build")
+    system.run("cmake", "--install", "build", "--prefix", "prefix")
+    assert not ours & flags("-DCMAKE_BUILD_TYPE=", "-DCMAKE_CXX_FLAGS=-O2 -D_FORTIFY_SOURCE=3")

@@ -28,3 +28,35 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+
+  newcomer:
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ["debian:13", "ubuntu:24.04"]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: ${{ matrix.image }}
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v7
+      - run: packaging/quickstart
+      - run: tests/run
+
+  fedora:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: fedora:latest
+      options: --init
+    steps:
+      - name: The packages that klock-platforms(7) lists
+        run: >-
+          dnf -y install gcc-c++ cmake make pkgconf-pkg-config cli11-devel hiredis-devel
+          json-devel libmd-devel libpq-devel openssl-devel tomlplusplus-devel
+          utf8proc-devel gawk lowdown
+      - uses: actions/checkout@v7
+      - run: packaging/quickstart
+      - run: cmake -B build && cmake --build build --parallel "$(nproc)" && cmake --install build
+      - run: klock run job -- true

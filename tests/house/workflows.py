@@ -12,7 +12,7 @@ def main():
     workflows = sorted((surfaces.ROOT / ".github/workflows").glob("*.yml"))
     named = {path for workflow in workflows
              for path in re.findall(r"run: (?:\S+ )?((?:packaging|tests|\.ci)/\S+)", workflow.read_text())}
-    assert {".ci/run", "packaging/make-packages"} <= named, named
+    assert {".ci/run", "packaging/make-packages", "packaging/quickstart", "tests/run"} <= named, named
     assert all((surfaces.ROOT / path).exists() for path in named), named
     return subprocess.run([sys.argv[1], *workflows], cwd=surfaces.ROOT, timeout=120).returncode
 

@@ -395,12 +395,19 @@ def test_a_wait_that_ends_while_the_standby_is_away_is_not_skipped_as_busy(postg
     assert (waiter.wait(), waiter.out) == (69, "") and "synchronous standby" in waiter.err
 
 
-@pytest.mark.parametrize("words", ["run -w 0.1 n true", "flock -w 0.1 file true", "wait -w 0.1 n"])
-def test_a_short_wait_gets_a_free_lock_from_a_distant_server(postgres, make_klock, words):
+@pytest.mark.parametrize("words, sslmode", [
+    ("run n true", "prefer"), ("run n true", "disable"), ("flock file true", "disable"), ("wait n", "disable")])
+def test_a_short_wait_gets_a_free_lock_from_a_distant_server(postgres, make_klock, words, sslmode):
+    """klock tries again if the server has answered in the second half of the wait. The only answer that fits into the wait
+    declines TLS with sslmode=prefer, and otherwise completes the login."""
     subcommand, *rest = words.split()
-    with Proxy(postgres, latency=0.35) as proxy:
-        done = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app").run(subcommand, "--store-timeout", "20", *rest)
-    assert (done.status, done.err) == (0, "")
+    wait = 3 * SLOW
+    with Proxy(postgres, latency=0.6 * wait) as proxy:
+        klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode={sslmode}")
+        running = klock.start(subcommand, "--store-timeout", "5m", "-w", str(wait), *rest)
+        wait_until(lambda: proxy.connections > 1, 10, "the second attempt")
+        proxy.latency = 0.35
+        assert (running.wait(20), running.err) == (0, "")
 
 
 def test_a_short_wait_does_not_wait_for_a_server_that_falls_silent(postgres, make_klock):

@@ -173,6 +173,17 @@ class Postgres(_Server):
         assert done.returncode == 0, done.stderr
         return done.stdout.rstrip("\n")
 
+    def wipe(self, statement):
+        """Runs a statement that drops or empties several tables of a running klock. By itself the statement would lock one table
+        after another, and could deadlock with a request. So it first gets all tables at once."""
+        self.psql(f"""DO $$ BEGIN LOOP
+            BEGIN
+                EXECUTE (SELECT 'LOCK ' || string_agg('klock.' || tablename, ', ') || ' NOWAIT' FROM pg_tables WHERE schemaname = 'klock');
+                EXIT;
+            EXCEPTION WHEN lock_not_available THEN PERFORM pg_sleep(0.005);
+            END;
+        END LOOP; END $$; {statement}""")
+
     def set(self, name, value):
         """Changes a setting that needs no restart; returns when new sessions have it."""
         before = self.psql("SELECT pg_conf_load_time()")

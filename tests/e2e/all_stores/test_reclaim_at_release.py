@@ -29,7 +29,7 @@ def test_on_redis(make_redis, make_klock, has_scripts):
 
 
 def test_on_postgres(on_postgres, postgres):
-    script = forget_and_finish(on_postgres, lambda: postgres.psql("TRUNCATE klock.entries, klock.locks"))
+    script = forget_and_finish(on_postgres, lambda: postgres.wipe("TRUNCATE klock.entries, klock.locks"))
     assert script.err.count("has been restored") == 1
 
 

@@ -231,7 +231,7 @@ def test_a_lease_is_not_born_expired(on_postgres, postgres):
 @pytest.mark.parametrize("deletion", ["DELETE FROM klock.entries", "DROP SCHEMA klock CASCADE"])
 def test_a_deleted_hold_is_lost(on_postgres, postgres, deletion):
     holder = on_postgres.hold("n", *SHORT)
-    postgres.psql(deletion)
+    postgres.wipe(deletion)
     assert holder.wait() == 79 and "gone" in holder.err
     assert events(on_postgres).count("lost") == 1
 
@@ -242,7 +242,7 @@ def test_a_deleted_hold_is_reclaimed(on_postgres, postgres, mode):
     nested = f"exec {on_postgres.path} run {' '.join(options)} n -- sh -c 'echo in; exec sleep 1000'"
     holder = on_postgres.hold("n", *options, command=nested)
     wait_until(lambda: "in" in holder.out, what="the nested run")
-    postgres.psql("TRUNCATE klock.entries, klock.locks")
+    postgres.wipe("TRUNCATE klock.entries, klock.locks")
     wait_until(lambda: postgres.psql("SELECT count(*) FROM klock.entries") == "2", what="both runs are back")
     assert holds_for(lambda: holder.status is None, SLOW) and on_postgres.run("run", "-n", "n", "true").status == 75
 

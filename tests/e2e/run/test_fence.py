@@ -110,7 +110,7 @@ def test_a_nested_run_keeps_the_fence_of_a_lost_shared_or_further_lock(on_redis,
 @pytest.mark.deep
 def test_a_nested_run_keeps_the_fence_of_a_hold_that_postgres_has_lost(on_postgres, postgres):
     script = start_caller(on_postgres, "run", "")
-    postgres.psql("DROP SCHEMA klock CASCADE")
+    postgres.wipe("DROP SCHEMA klock CASCADE")
     others = fence(on_postgres)
     shells.finish(script)
     outer, inner = map(int, script.out.split())

@@ -11,10 +11,10 @@ import threading
 import pytest
 from support import shells
 from support.proc import SLOW, alive, guard_of, holds_for, wait_until
+from support.runner import NESTED_TTL, SHORT_LEASE, SHORT_TTL
 from support.servers import FalseServer, PausingProxy, Proxy
 
 LONG = ("--ttl", "1h")
-SHORT = ("--ttl", f"{SLOW}s")
 WAITS_FOR_STANDBY = "FROM pg_stat_activity WHERE application_name = 'klock' AND wait_event = 'SyncRep'"
 
 
@@ -63,7 +63,7 @@ class LosingProxy(FalseServer):
 def test_a_reply_is_lost(postgres, make_klock, request_):
     with LosingProxy(postgres, request_) as proxy:
         klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")
-        run = klock.start("run", "-n", *SHORT, "--once", "k", "n", "-c", "until [ -e go ]; do sleep 0.02; done")
+        run = klock.start("run", "-n", *SHORT_LEASE, "--once", "k", "n", "-c", "until [ -e go ]; do sleep 0.02; done")
         wait_until(lambda: "acquired" in events(klock), what="the hold")
         await_renewal(postgres)
         klock.let("go")
@@ -94,7 +94,7 @@ def test_a_service_that_cuts_idle_connections(on_postgres, postgres):
 
 
 def test_a_hold_ends_with_its_lease_although_its_connection_stays(on_postgres, postgres):
-    holder = on_postgres.hold("n", *SHORT)
+    holder = on_postgres.hold("n", *SHORT_LEASE)
     command = holder.command
     holder.send(signal.SIGSTOP)
     assert on_postgres.run("run", "n", "true").status == 0
@@ -222,15 +222,15 @@ def test_a_lease_is_not_born_expired(on_postgres, postgres):
     with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
         print("BEGIN; SELECT 'locked' FROM klock.locks FOR UPDATE;", file=session.stdin, flush=True)
         assert session.stdout.readline() == "locked\n"
-        run = on_postgres.start("run", *SHORT, "--store-timeout", "1m", "n", "--", on_postgres.path, "check", "n")
-        has_waited = f"SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND now() - query_start > '{SLOW}s'"
+        run = on_postgres.start("run", *SHORT_LEASE, "--store-timeout", "1m", "n", "--", on_postgres.path, "check", "n")
+        has_waited = f"SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND now() - query_start > '{SHORT_TTL}s'"
         wait_until(lambda: postgres.psql(has_waited), what="klock has waited for longer than its lease")
     assert (run.wait(), run.err) == (0, "")
 
 
 @pytest.mark.parametrize("deletion", ["DELETE FROM klock.entries", "DROP SCHEMA klock CASCADE"])
 def test_a_deleted_hold_is_lost(on_postgres, postgres, deletion):
-    holder = on_postgres.hold("n", *SHORT)
+    holder = on_postgres.hold("n", *SHORT_LEASE)
     postgres.wipe(deletion)
     assert holder.wait() == 79 and "gone" in holder.err
     assert events(on_postgres).count("lost") == 1
@@ -238,13 +238,14 @@ def test_a_deleted_hold_is_lost(on_postgres, postgres, deletion):
 
 @pytest.mark.parametrize("mode", [[], ["-s"], ["--slots", "2"]], ids=["exclusive", "shared", "slots"])
 def test_a_deleted_hold_is_reclaimed(on_postgres, postgres, mode):
-    options = [*mode, *SHORT, "--on-gone", "reclaim"]
+    options = [*mode, "--ttl", str(NESTED_TTL), "--on-gone", "reclaim"]
     nested = f"exec {on_postgres.path} run {' '.join(options)} n -- sh -c 'echo in; exec sleep 1000'"
     holder = on_postgres.hold("n", *options, command=nested)
     wait_until(lambda: "in" in holder.out, what="the nested run")
     postgres.wipe("TRUNCATE klock.entries, klock.locks")
     wait_until(lambda: postgres.psql("SELECT count(*) FROM klock.entries") == "2", what="both runs are back")
-    assert holds_for(lambda: holder.status is None, SLOW) and on_postgres.run("run", "-n", "n", "true").status == 75
+    assert holds_for(lambda: holder.status is None, NESTED_TTL), holder.err
+    assert on_postgres.run("run", "-n", "n", "true").status == 75
 
 
 def test_a_renewal_does_not_extend_the_hold_of_the_next_owner(on_postgres, postgres):

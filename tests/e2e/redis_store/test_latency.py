@@ -63,6 +63,7 @@ def test_only_the_store_timeout_leads_to_a_fallback(make_klock, redis, client):
 
 def test_a_lock_granted_to_the_last_attempt_is_not_left_behind(make_klock, redis, client):
     client.set("klock:n", "other")
+    assert make_klock(redis.url).run("run", "-n", "n", "true").status == 75, "the server knows the script now"
     with Proxy(redis, 0.3) as proxy:
         klock = make_klock(proxy.url)
         waiter = klock.start("run", "-w", "1ms", "--ttl", "10m", "--store-timeout", "30s", "n", "echo", "ran")

@@ -6,7 +6,7 @@ import signal
 import pytest
 from support.ports import free_port
 from support.proc import SLOW, alive, holds_for, wait_until
-from support.runner import SHORT_LEASE
+from support.runner import NESTED_TTL, SHORT_LEASE
 from support.servers import FalseServer, answering
 
 
@@ -145,11 +145,11 @@ def test_full_server_is_69(on_redis, client):
 
 @pytest.mark.parametrize("mode", [[], ["-s"], ["--slots", "2"]])
 def test_full_server_lets_those_who_hold_go_on(on_redis, client, mode):
-    holder = on_redis.hold("n", *mode, "--ttl", "3s", command="read x; exit 3", stdin=-1)
-    outer = on_redis.hold("m", *mode, "--ttl", "3s", command=f"{on_redis.path} run {' '.join(mode)} m -- sh -c 'echo in; sleep 1000'")
+    holder = on_redis.hold("n", *mode, "--ttl", str(NESTED_TTL), command="read x; exit 3", stdin=-1)
+    outer = on_redis.hold("m", *mode, "--ttl", str(NESTED_TTL), command=f"{on_redis.path} run {' '.join(mode)} m -- sh -c 'echo in; sleep 1000'")
     wait_until(lambda: outer.out.endswith("in\n"), what="it has joined")
     client.config_set("maxmemory", 1)
-    assert holds_for(lambda: holder.popen.poll() is None and outer.popen.poll() is None, 4)
+    assert holds_for(lambda: holder.popen.poll() is None and outer.popen.poll() is None, 4 / 3 * NESTED_TTL)
     holder.popen.stdin.close()
     assert holder.wait() == 3, holder.err
     client.config_set("maxmemory", 0)

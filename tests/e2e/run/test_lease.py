@@ -301,8 +301,8 @@ def test_slow_answer_does_not_cost_the_lease(on_redis, redis):
 def test_command_has_a_whole_lease_though_the_acquisition_was_answered_late(on_redis, redis):
     on_redis.run("run", "n", "--", "true")  # the script is known
     redis.freeze()
-    thaw = threading.Timer(1.4, redis.thaw)
+    thaw = threading.Timer(1.4 * SLOW, redis.thaw)
     thaw.start()
-    done = on_redis.run("run", "--ttl", "2s", "n", "--", "sh", "-c", f"sleep {SLOW * 0.7}; echo ran")
+    done = on_redis.run("run", "--ttl", str(2 * SLOW), "--store-timeout", "1m", "n", "--", "sh", "-c", f"sleep {SLOW * 0.7}; echo ran")
     thaw.join()
     assert (done.status, done.out, done.err) == (0, "ran\n", "")

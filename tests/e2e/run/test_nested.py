@@ -8,7 +8,7 @@ import time
 
 import pytest
 from support.proc import SLOW, alive, holds_for, wait_until, wipe_out
-from support.runner import SHORT_LEASE
+from support.runner import NESTED_TTL, SHORT_LEASE
 
 
 @pytest.fixture(params=["local", "redis"])
@@ -270,12 +270,12 @@ def test_what_a_joined_run_starts_still_joins_after_the_outer_run_has_ended(nest
 
 @pytest.mark.deep
 def test_inner_run_with_another_ttl_lives_on_the_ancestors_renewals(on_redis):
-    for outer, inner in (("1s", "15s"), ("15s", "1s")):
+    for outer, inner in ((f"{NESTED_TTL}s", "1m"), ("1m", f"{NESTED_TTL}s")):
         before = time.monotonic()
-        script = f'"{on_redis.path}" run --ttl {inner} n -- sleep {2 * SLOW}'
+        script = f'"{on_redis.path}" run --ttl {inner} n -- sleep {2 * NESTED_TTL}'
         done = on_redis.run("run", "--ttl", outer, "n", "--", "sh", "-c", script)
         assert (done.status, done.err) == (0, ""), (outer, inner)
-        assert time.monotonic() - before >= 2 * SLOW
+        assert time.monotonic() - before >= 2 * NESTED_TTL
 
 
 def test_min_hold_of_the_inner_run_marks_nothing(nested):

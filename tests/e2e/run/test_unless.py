@@ -211,5 +211,5 @@ def test_outcome_of_a_check_that_cannot_be_run(store, tmp_path):
 
 
 def test_nobody_claims_a_release_that_failed(on_redis, redis):
-    done = on_redis.run("run", "--ttl", str(0.6 * SLOW), "--unless", f"kill -KILL {redis.popen.pid}; exit 127", "n", "--", "echo", "ran")
+    done = on_redis.run("run", *SHORT_LEASE, "--unless", f"kill -KILL {redis.popen.pid}; exit 127", "n", "--", "echo", "ran")
     assert done.status == 127 and "could not be confirmed" in done.err and "is released" not in done.err, done.err

@@ -8,9 +8,8 @@ import time
 import pytest
 from support import shells
 from support.proc import SLOW, alive, children, guard_of, holds_for, memory_of, process, wait_until, wipe_out
+from support.runner import SHORT_TTL
 from support.users import needs_root
-
-SHORT_TTL = 0.6 * SLOW
 
 
 def telling(klock, words, trap="TERM"):
@@ -26,8 +25,8 @@ def telling(klock, words, trap="TERM"):
 
 @pytest.mark.parametrize("shell", [*shells.POSIX, "fish"])
 def test_renews_until_the_shell_ends(store, shell):
-    script = shells.hold(store, f"--ttl {0.5 * SLOW} n", shell)
-    assert holds_for(lambda: not store.is_free("n"), 0.7 * SLOW)
+    script = shells.hold(store, f"--ttl {SHORT_TTL} n", shell)
+    assert holds_for(lambda: not store.is_free("n"), 1.5 * SHORT_TTL)
     assert shells.finish(script) == 0
     wait_until(lambda: store.is_free("n") and not shells.keepers(store), what="released, and the keeper gone")
 

@@ -13,7 +13,10 @@ from .proc import SLOW, command_of, descendants, is_frozen, marked, process, wai
 
 NOBODY = 65534
 # For a test that waits for a renewal, or for the end of a lease. A holder survives a stall of a third of it.
-SHORT_LEASE = ("--ttl", f"{1.5 * SLOW:g}s")
+SHORT_TTL = 1.5 * SLOW
+SHORT_LEASE = ("--ttl", f"{SHORT_TTL:g}s")
+# The same for a hold with a nested run, which has only what is left of the outer lease.
+NESTED_TTL = 2 * SHORT_TTL
 
 
 def lock_files(directory):

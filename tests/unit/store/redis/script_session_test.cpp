@@ -213,8 +213,8 @@ TEST_F(RedisSession, FenceGrowsEvenAfterTheServerLostEverything) {
 }
 
 TEST_F(RedisSession, MinHoldKeepsTheNameTaken) {
-  Claim claim = make_claim("a", 5000);
-  claim.min_hold = stretched(Milliseconds(400));
+  Claim claim = make_claim("a", 60000);
+  claim.min_hold = stretched(Milliseconds(1000));
   auto mine = contend(store(), claim);
   const Instant start = BootClock::now();
   ASSERT_TRUE(is_held(mine->attempt(false, soon(), {})));
@@ -226,9 +226,9 @@ TEST_F(RedisSession, MinHoldKeepsTheNameTaken) {
   const auto busy = other->attempt(false, soon(), {});
   ASSERT_TRUE(is_busy(busy));
   EXPECT_TRUE(busy_of(busy).cooldown);
-  ASSERT_TRUE(wait_for_lock(*other, 3000));
-  EXPECT_GE(ms_since(start), 395 * slow_factor());
-  EXPECT_LT(ms_since(start), 600 * slow_factor());
+  ASSERT_TRUE(wait_for_lock(*other, 10000));
+  EXPECT_GE(ms_since(start), 995 * slow_factor());
+  EXPECT_LT(ms_since(start), 1500 * slow_factor());
   EXPECT_EQ(immortal_keys(), "");
 }
 

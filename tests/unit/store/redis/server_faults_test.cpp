@@ -25,7 +25,7 @@ std::unique_ptr<LockStore> store_at(std::uint16_t port) {
   return open_redis_store(url, "klock:");
 }
 
-Error error_of(std::uint16_t port, bool enqueue = false, int deadline_ms = 300) {
+Error error_of(std::uint16_t port, bool enqueue = false, int deadline_ms = 1000) {
   const Instant deadline = in_ms(stretched(deadline_ms));
   const auto attempt = contend(*store_at(port), make_claim("a"))->attempt(enqueue, deadline, {});
   return attempt ? Error{ErrorKind::internal, "no error"} : attempt.error();
@@ -105,8 +105,8 @@ TEST(RedisContact, SilentServerIsUnreachableAtTheDeadline) {
   for (const bool enqueue : {false, true}) {
     const Instant start = BootClock::now();
     EXPECT_EQ(error_of(silent.port(), enqueue).kind, ErrorKind::unreachable);
-    EXPECT_GE(ms_since(start), stretched(300) - 5);
-    EXPECT_LT(ms_since(start), 450 * slow_factor());
+    EXPECT_GE(ms_since(start), stretched(1000) - 5);
+    EXPECT_LT(ms_since(start), 1500 * slow_factor());
   }
 }
 
@@ -140,11 +140,11 @@ TEST(RedisContact, PatienceWithALoadingServerEndsAtTheDeadline) {
     send_text(fd, "+OK\r\n-LOADING Redis is loading the dataset in memory\r\n");
   });
   const Instant start = BootClock::now();
-  const Error error = error_of(loading.port(), false, 500);
+  const Error error = error_of(loading.port(), false, 2000);
   EXPECT_EQ(error.kind, ErrorKind::unreachable);
   EXPECT_NE(error.what.find("loading"), std::string::npos);
-  EXPECT_GE(loading.connections(), 4);
-  EXPECT_LT(ms_since(start), 600 * slow_factor());
+  EXPECT_GE(loading.connections(), 6);
+  EXPECT_LT(ms_since(start), 2400 * slow_factor());
 }
 
 TEST_F(RedisFault, LostReplyOfTheAcquisitionLeavesNothing) {
@@ -187,9 +187,9 @@ TEST_F(RedisFault, AFrozenServerFailsARenewalAndRenewsWhenThawed) {
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   server().freeze();
   const Instant start = BootClock::now();
-  const auto doubt = mine->renew(in_ms(200), {});
+  const auto doubt = mine->renew(in_ms(400), {});
   EXPECT_FALSE(doubt);
-  EXPECT_LT(ms_since(start), 350 * slow_factor());
+  EXPECT_LT(ms_since(start), 700 * slow_factor());
   EXPECT_EQ(mine->wait_for_change(in_ms(50), {}), Wake::timeout);
   server().thaw();
   const auto renewal = mine->renew(soon(), {});
@@ -208,7 +208,7 @@ TEST_F(RedisFault, BusyServerIsWaitedFor) {
     EXPECT_NE(std::system(command.c_str()), -1);
   });
   ASSERT_TRUE(eventually([] { return server().command({"PING"}).starts_with("BUSY"); }));
-  const Error error = error_of(server().port(), true, 500);
+  const Error error = error_of(server().port(), true);
   EXPECT_EQ(error.kind, ErrorKind::not_ready);
   EXPECT_NE(error.what.find("busy"), std::string::npos) << error.what;
   std::thread killer([] {

@@ -129,6 +129,13 @@ std::string shortened_job(std::string_view text) {
   return shorter;
 }
 
+// Servers may disagree on the end of a run. A server that has missed the stop request records a plain
+// release, and a server without the hold records a loss. The holder's correction may reach only a majority.
+auto precedence_of_line(const JobLine& line) {
+  return std::tuple(line.is_success(), line.kind == EventKind::forced, line.kind == EventKind::released,
+                    line.has_result(), line.at_ms);
+}
+
 }  // namespace
 
 std::string job_field(std::string_view text) {
@@ -185,8 +192,7 @@ std::string merge_job_copies(const std::vector<std::string>& copies) {
     for (const JobLine& line : lines_of_job(copy)) alike[{line.id, line.is_start()}].push_back(line);
   std::vector<JobLine> lines;
   for (const auto& [run, same] : alike) {
-    const auto released = std::ranges::find(same, EventKind::released, &JobLine::kind);
-    JobLine line = released != same.end() ? *released : same.back();
+    JobLine line = std::ranges::max(same, {}, precedence_of_line);
     const auto end = alike.find({line.id, false});
     if (end == alike.end() && 2 * same.size() < copies.size()) continue;
     // The servers' clocks differ, and a start must stay before its end.

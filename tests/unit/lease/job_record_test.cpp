@@ -111,6 +111,31 @@ TEST(JobRecord, CopiesCompleteEachOther) {
   EXPECT_EQ(job.runs.size(), 2U);
 }
 
+TEST(JobRecord, TheEndOfARunDoesNotDependOnTheOrderOfTheServers) {
+  const auto end = [](const std::string& event, const std::string& result, const std::string& reason) {
+    return "\n20\t" + event + "\t5\t" + result + "\t1\t" + reason + "\t\tann\tdb1\tklock:n";
+  };
+  const std::string lost = end("lost", "failed", "");
+  const std::string forced = end("forced", "failed", "");
+  const std::string killed = end("released", "failed", "signal TERM");
+  const std::string not_started = end("released", "", "");
+  const std::pair<std::vector<std::string>, std::string> cases[] = {
+      {{lost + forced, lost + forced, lost}, "forced"},
+      {{lost + forced, forced + lost}, "forced"},
+      {{forced, forced, killed}, "forced"},
+      {{killed, killed, lost}, "signal TERM"},
+      {{not_started + end("released", "failed", "exit 126"), not_started}, "exit 126"},
+      {{lost + end("released", "succeeded", ""), lost}, "exit 0"}};
+  for (auto [copies, result] : cases) {
+    std::ranges::sort(copies);
+    do {
+      const JobStatus job = judged(merge_job_copies(copies));
+      ASSERT_EQ(job.runs.size(), 1U) << result;
+      EXPECT_EQ(job.runs.front().result, result);
+    } while (std::ranges::next_permutation(copies).found);
+  }
+}
+
 TEST(JobRecord, ARowWithAnOrdinaryNameFitsATerminal) {
   std::string record;
   for (int run = 0; run < 12; ++run) record += line_of_run(run, 1000 + run, RunResult::succeeded);

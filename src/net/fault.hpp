@@ -21,13 +21,14 @@ enum class Cause {
   // Setting up the connection (AUTH, SELECT, the check of the server's kind) has failed. The request was sent
   // along, so it may have run all the same.
   login,
-  no_permission,  // the ACL forbids this command, key or channel
-  tls,            // TLS failed: certificates or protocol
-  not_master,     // the server is a replica, or its Cluster is down for it: look for the master again
-  moved,          // another server of the Cluster has the slot (Fault::server)
-  ask,            // the slot is being moved: send only this request to Fault::server
-  split,          // the slot is being moved, and its keys are on two servers
-  final           // any other failure; an immediate retry does not help
+  no_permission,    // the ACL forbids this command, key or channel
+  unknown_command,  // the server does not know the command that was sent; a retry does not help
+  tls,              // TLS failed: certificates or protocol
+  not_master,       // the server is a replica, or its Cluster is down for it: look for the master again
+  moved,            // another server of the Cluster has the slot (Fault::server)
+  ask,              // the slot is being moved: send only this request to Fault::server
+  split,            // the slot is being moved, and its keys are on two servers
+  final             // any other failure; an immediate retry does not help
 };
 
 struct Fault {

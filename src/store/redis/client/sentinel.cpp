@@ -27,8 +27,7 @@ Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
     error.hint =
         "log in with --sentinel-user and KLOCK_SENTINEL_PASSWORD_FILE; that user needs SENTINEL "
         "GET-MASTER-ADDR-BY-NAME";
-  if ((understood && error.kind == ErrorKind::protocol) ||
-      error.what.find("command that klock needs") != std::string::npos)
+  if ((understood && error.kind == ErrorKind::protocol) || fault.cause == Cause::unknown_command)
     error = {ErrorKind::config, "it is no Sentinel", "check the hosts in the URL"};
   error.what = "the Sentinel " + describe_endpoint(sentinel) + ": " + error.what;
   return fault;

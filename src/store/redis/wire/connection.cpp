@@ -217,8 +217,8 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   Fault meaning = step == Asked::auth ? login_fault_of(reply.text) : fault_of(reply.text);
   const bool is_wrong = reply.text.starts_with("WRONGPASS") || reply.text.starts_with("ERR invalid password");
   if (is_wrong && !login_advice_.empty()) meaning.error.hint = login_advice_;
-  if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)
-    meaning.cause = Cause::login;
+  const bool is_final = meaning.cause == Cause::final || meaning.cause == Cause::unknown_command;
+  if (step != Asked::set_name && step != Asked::role && is_final) meaning.cause = Cause::login;
   if (step == Asked::member && meaning.cause == Cause::no_permission) return {};
   // It does no harm if the server refuses only to set our client name. But a refusal that it gives to every
   // command (NOAUTH, DENIED, too many clients) must be reported now, as the server may hang up after it.

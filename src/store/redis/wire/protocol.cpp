@@ -94,7 +94,7 @@ constexpr Meaning k_meanings[] = {
      "the server does not know a command that klock needs", k_renamed_hint, false},
     {"ERR Unknown command called from", Cause::final, ErrorKind::refused,  // Valkey since 8
      "the server does not know a command that klock needs", k_renamed_hint, false},
-    {"ERR unknown command", Cause::final, ErrorKind::refused,
+    {"ERR unknown command", Cause::unknown_command, ErrorKind::refused,
      "the server does not know a command that klock needs",
      "was it renamed or disabled, or is this a proxy or a Sentinel? klock doctor shows more", true},
 };

@@ -124,6 +124,8 @@ TEST(RedisErrors, ClassifiesErrors) {
       {"TRYAGAIN Multiple keys request during rehashing of slot", Cause::split, ErrorKind::not_ready},
       {"CLUSTERDOWN The cluster is down", Cause::not_master, ErrorKind::not_ready},
       {"NOSCRIPT No matching script.", Cause::no_script, ErrorKind::protocol},
+      {"ERR unknown command 'SENTINEL', with args beginning with: ", Cause::unknown_command,
+       ErrorKind::refused},
       {"ERR what is this", Cause::final, ErrorKind::protocol},
   };
   for (const Case& one : cases) {

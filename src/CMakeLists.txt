@@ -2,7 +2,7 @@
 # One static library per room; a room links only to rooms below it (tests/house/include_direction.py checks the includes).
 # The sub-folders of a room are part of its library.
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
-klock_embed_scripts(${CMAKE_CURRENT_SOURCE_DIR}/store/redis/scripts ${generated}/store/redis/schema/scripts.hpp)
+klock_embed_scripts(${CMAKE_CURRENT_SOURCE_DIR}/store/redis/scripts ${generated}/store/redis/schema)
 klock_embed_completions(${PROJECT_SOURCE_DIR}/completions ${generated}/cli/completion_scripts.hpp)
 file(CONFIGURE OUTPUT ${generated}/cli/version.hpp CONTENT
      "#pragma once\n\nnamespace klock {\ninline constexpr const char* k_version = \"${PROJECT_VERSION}\";\n}\n")

@@ -1,49 +1,129 @@
 # SPDX-License-Identifier: MIT
-# Embeds the Lua scripts of src/store/redis/scripts in a generated header, without their comments. The SHA-1 for EVALSHA is
-# computed here, so that klock need not compute it at each start.
-#
-# Each file NAME.lua that is neither in `library` nor a short_*.lua becomes one script. Its first line decides how:
-#   "-- On its own"          The script is the file alone.
-#   "-- With log.lua alone"  base.lua, open.lua and log.lua are put in front of the file.
-#   anything else            All files of `library` are put in front. The file becomes the body of a function, whose result
-#                            is returned through with_notes() of holds.lua.
-# In the last case a fast path short_NAME.lua, if there is one, comes right after keys.lua. It either returns the script's
-# reply, or uses `break` to go on to NAME.lua. In a fast path the line "--include wake" is replaced by wake.lua, and
-# "--include open" by open.lua.
-function(klock_embed_scripts directory output)
-  set(library base keys open log common wake queue holds restore)
-  foreach(name IN LISTS library)
-    file(READ ${directory}/${name}.lua ${name})
+# Turns the declarations of src/store/redis/scripts/interface.cmake into two headers: script_values.hpp has the named values,
+# and scripts.hpp has the text and the arguments of each Lua script. The names in the Lua files are replaced here, so they
+# cost the server nothing. A name that is not declared stops the build, and so does an argument that its script never reads.
+
+# klock_values(GROUP NAME[=TEXT]...)
+# Declares strings that are GROUP.NAME in Lua and GROUP::NAME in C++. The default for TEXT is NAME. Lua also gets GROUP.all,
+# which is all texts in a row, for a character class in a pattern.
+function(klock_values group)
+  set(all "")
+  string(APPEND values_code "struct ${group} {\n")
+  foreach(value IN LISTS ARGN)
+    string(REGEX REPLACE "=.*" "" name ${value})
+    string(REGEX REPLACE ".*=" "" text ${value})
+    string(APPEND values_code "  static constexpr std::string_view ${name} = \"${text}\";\n")
+    string(APPEND all ${text})
+    set(${group}.${name} "'${text}'" PARENT_SCOPE)
   endforeach()
-  file(GLOB scripts CONFIGURE_DEPENDS ${directory}/*.lua)
-  set(text "// Generated from ${directory}; do not edit.\n#pragma once\n\n#include \"store/redis/schema/script.hpp\"\n\nnamespace klock::redis::scripts {\n\n")
-  foreach(script IN LISTS scripts)
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
-    get_filename_component(name ${script} NAME_WE)
-    if(name IN_LIST library OR name MATCHES "^short_")
-      continue()
+  set(${group}.all "'${all}'" PARENT_SCOPE)
+  set(values_code "${values_code}};\n\n" PARENT_SCOPE)
+endfunction()
+
+# Appends the files PART.lua to the caller's `lua`, without comments and with each name replaced. Removes the arguments that
+# the files read from the caller's `unread`.
+function(klock_append_lua)
+  set(any_name "[A-Z][A-Za-z_]*\\.[A-Za-z0-9_]+")
+  foreach(part IN LISTS ARGN)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${directory}/${part}.lua)
+    file(READ ${directory}/${part}.lua code)
+    string(REGEX REPLACE "--[^\n]*" "" code "${code}")
+    if(code MATCHES "ARGV")
+      message(FATAL_ERROR "${part}.lua uses ARGV; write Arg.NAME")
     endif()
-    file(READ ${script} body)
-    if(body MATCHES "^-- On its own")
-      set(whole "${body}")
-    elseif(body MATCHES "^-- With log.lua alone")
-      set(whole "${base}${open}${log}${body}")
-    else()
-      set(short "")
-      if(EXISTS ${directory}/short_${name}.lua)
-        file(READ ${directory}/short_${name}.lua short)
-        string(REPLACE "--include wake" "${wake}" short "${short}")
-        string(REPLACE "--include open" "${open}" short "${short}")
+    string(REGEX MATCHALL "${any_name}" names "${code}")
+    foreach(name IN LISTS names)
+      if(NOT DEFINED ${name})
+        message(FATAL_ERROR "${part}.lua uses ${name}, which interface.cmake does not declare for ${script}")
       endif()
-      set(whole "${base}${keys}repeat\n${short}until true\n${open}${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
-    endif()
-    string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
-    string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")
-    string(REGEX REPLACE "\n+" "\n" whole "${whole}")
-    string(SHA1 sha "${whole}")
-    string(APPEND text "inline constexpr char k_${name}_text[] = R\"lua(${whole})lua\";\n"
-                       "inline constexpr Script k_${name}{\"${sha}\", k_${name}_text};\n\n")
+      list(REMOVE_ITEM unread ${name})
+    endforeach()
+    string(REGEX REPLACE "${any_name}" "@\\0@" code "${code}")
+    string(CONFIGURE "${code}" code @ONLY)
+    string(APPEND lua "${code}")
   endforeach()
-  string(APPEND text "}  // namespace klock::redis::scripts\n")
-  file(CONFIGURE OUTPUT ${output} CONTENT "${text}" @ONLY)
+  return(PROPAGATE lua unread)
+endfunction()
+
+# Sets `lua` to the whole text of the script that klock_script() has parsed.
+function(klock_assemble_lua)
+  set(position 1)
+  foreach(name IN LISTS its_ARGUMENTS)
+    set(Arg.${name} "ARGV[${position}]")
+    math(EXPR position "${position} + 1")
+  endforeach()
+  set(unread ${its_ARGUMENTS} ${its_LIST})
+  list(TRANSFORM unread PREPEND Arg.)
+
+  set(lua "")
+  klock_append_lua(${its_BASE})
+  if(its_FAST_PATH)
+    string(APPEND lua "repeat -- fast path\n")
+    klock_append_lua(${its_FAST_PATH})
+    string(APPEND lua "until true\n")
+  endif()
+  klock_append_lua(${its_LIBRARY})
+  string(APPEND lua "local function main()\n")
+  if(its_LIST)
+    # unpack() would fail for more than 8000 items.
+    set(Arg.${its_LIST} LIST)
+    string(APPEND lua "local LIST = {}\nfor i = ${position}, #ARGV do LIST[#LIST + 1] = ARGV[i] end\n")
+  endif()
+  klock_append_lua(${script})
+  string(APPEND lua "end\nreturn ${its_REPLY_BY}(main())\n")
+  if(unread)
+    message(FATAL_ERROR "the script ${script} never reads ${unread}")
+  endif()
+  string(REGEX REPLACE "\n[ \t\n]+" "\n" lua "${lua}")
+  return(PROPAGATE lua)
+endfunction()
+
+# klock_script(SCRIPT TYPE [BASE PART...] [FAST_PATH PART] [LIBRARY PART...] [REPLY_BY FUNCTION] [ARGUMENTS NAME...] [LIST NAME])
+# Declares a script that consists of the parts in this order, and then of SCRIPT.lua.
+#   FAST_PATH  either returns the script's reply, or goes on to the other parts with `break`.
+#   REPLY_BY   is a Lua function that makes the reply from what SCRIPT.lua returns.
+#   ARGUMENTS  are strings. Each is Arg.NAME in Lua, and a member of scripts::TYPE in C++.
+#   LIST       is a last argument with any number of strings, which SCRIPT.lua gets as a table.
+function(klock_script script type)
+  cmake_parse_arguments(PARSE_ARGV 2 its "" "FAST_PATH;REPLY_BY;LIST" "BASE;LIBRARY;ARGUMENTS")
+  if(its_UNPARSED_ARGUMENTS)
+    message(FATAL_ERROR "the declaration of ${script} has unknown words: ${its_UNPARSED_ARGUMENTS}")
+  endif()
+  klock_assemble_lua()
+  string(SHA1 sha "${lua}")  # for EVALSHA, so that klock need not compute it at each start
+  string(APPEND scripts_code "inline constexpr char k_${script}_text[] = R\"lua(${lua})lua\";\n"
+                             "inline constexpr Script k_${script}{\"${sha}\", k_${script}_text};\n"
+                             "struct ${type} {\n  static constexpr const Script& k_script = k_${script};\n")
+  foreach(name IN LISTS its_ARGUMENTS)
+    string(APPEND scripts_code "  Argument ${name};\n")
+  endforeach()
+  list(JOIN its_ARGUMENTS ", " members)
+  set(members "{${members}}")
+  if(its_LIST)
+    string(APPEND scripts_code "  ListArgument ${its_LIST};\n")
+    string(APPEND members ", ${its_LIST}.value")
+  endif()
+  string(APPEND scripts_code "  std::vector<std::string_view> argv() const { return argv_of(${members}); }\n};\n\n")
+  return(PROPAGATE scripts_code)
+endfunction()
+
+# Reads DIRECTORY/interface.cmake, and writes the two headers into the directory OUTPUT.
+function(klock_embed_scripts directory output)
+  include(${directory}/interface.cmake)
+  set(head "// Generated from ${directory}/interface.cmake; do not edit.\n#pragma once\n")
+  file(CONFIGURE OUTPUT ${output}/script_values.hpp @ONLY CONTENT [[@head@
+#include <string_view>
+
+namespace klock::redis {
+
+@values_code@}  // namespace klock::redis
+]])
+  file(CONFIGURE OUTPUT ${output}/scripts.hpp @ONLY CONTENT [[@head@
+#include "store/redis/schema/script.hpp"
+#include "store/redis/schema/script_values.hpp"
+
+namespace klock::redis::scripts {
+
+@scripts_code@}  // namespace klock::redis::scripts
+]])
 endfunction()

@@ -264,14 +264,16 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
   const std::string reason = event.kind == EventKind::stop_requested
                                  ? request_json({event.by, event.reason}, event.id)
                                  : event.reason;
+  const std::string mode = mode_text(event.mode, event.slots);
+  const std::string details = details_json(event.lock, event.who);
+  const scripts::Note note{.id = event.id,
+                           .event = event_name(event.kind),
+                           .mode = mode,
+                           .details = details,
+                           .reason = reason,
+                           .waited = ""};
   Client client(topology_, keys.key);
-  auto logged =
-      client.call({scripts::k_note,
-                   keys.own(),
-                   keys.common(),
-                   {event.id, std::string(event_name(event.kind)), mode_text(event.mode, event.slots),
-                    details_json(event.lock, event.who), reason}},
-                  deadline, interrupt);
+  auto logged = client.call(script_call(note, keys.own(), keys.common()), deadline, interrupt);
   if (!logged && logged.error().error.kind == ErrorKind::refused && !is_counted(event.kind))
     TransactionLog(topology_, keys, client, deadline - BootClock::now()).write(event, interrupt);
   if (!logged) return Unexpected(plain_error(std::move(logged).error()));
@@ -315,7 +317,6 @@ std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
 }
 
 Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline) {
-  const Script& script = request.how == EvictionRequest::How::ask ? scripts::k_ask : scripts::k_remove;
   const LockName& lock = request.lock;
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
   const std::string json = request_json(request.stop, shown.id);
@@ -325,8 +326,12 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
     if (pong.error().cause != Cause::no_permission) return Unexpected(plain_error(std::move(pong).error()));
   }
-  auto answer =
-      client.call({script, keys.own(), keys.common(), {shown.fingerprint, json}}, deadline, Interrupt{});
+  const auto call = [&](const auto& arguments) {
+    return client.call(script_call(arguments, keys.own(), keys.common()), deadline, Interrupt{});
+  };
+  auto answer = request.how == EvictionRequest::How::ask
+                    ? call(scripts::Ask{.fingerprint = shown.fingerprint, .request = json})
+                    : call(scripts::Remove{.fingerprint = shown.fingerprint, .request = json});
   if (!answer) return Unexpected(plain_error(std::move(answer).error()));
   const std::string_view word = answer->text_at(0);
   if (word == "done") return Eviction::done;
@@ -341,7 +346,7 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);
-    auto pushed = client.call({scripts::k_signal, {*list}, {}, {}}, deadline, Interrupt{});
+    auto pushed = client.call(script_call(scripts::Signal{}, {*list}), deadline, Interrupt{});
     if (!pushed) return Unexpected(plain_error(std::move(pushed).error()));
   }
   if (const auto signal = signal_of(lock.key, removed.client)) {

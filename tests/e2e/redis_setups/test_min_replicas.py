@@ -8,7 +8,7 @@ from support.doctor import examine
 from support.proc import wait_until
 from support.rights import KEYS, rights
 from support.runner import SHORT_LEASE
-from support.servers import FalseServer, Proxy, commands
+from support.servers import FalseServer, Proxy, commands, encoded
 
 
 def master(version, good):
@@ -57,7 +57,7 @@ class OldServer(Proxy):
                 if self.lacks_replicas and words[0] == b"HDEL":
                     words = [b"EVAL", b"return redis.error_reply('NOREPLICAS Not enough good replicas')", b"0"]
                 words = [word.replace(b"redis.acl_check_cmd", b"redis.not_there_yet") for word in words]
-                target.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+                target.sendall(encoded(words))
             target.shutdown(socket.SHUT_WR)
 
 

@@ -4,7 +4,7 @@ import contextlib
 import socket
 import threading
 
-from .servers import FalseServer, commands
+from .servers import FalseServer, commands, encoded
 
 # Lua 5.4 does not round for %d, and there is no acl_check_cmd.
 DRAGONFLYS_LUA = b"""local redis = {call = redis.call, pcall = redis.pcall, sha1hex = redis.sha1hex, error_reply = redis.error_reply}
@@ -35,7 +35,7 @@ class Dragonfly(FalseServer):
                     words = [REFUSED]
                 if words[0] == b"EVAL":
                     words[1] = DRAGONFLYS_LUA + words[1]
-                upstream.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+                upstream.sendall(encoded(words))
             upstream.shutdown(socket.SHUT_RDWR)
 
     @staticmethod

@@ -192,6 +192,11 @@ def commands(connection):
         yield words
 
 
+def encoded(words):
+    """One command, as a client sends it."""
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+
 def answering(reply):
     """A false server's behaviour: the same `reply` to each command."""
 

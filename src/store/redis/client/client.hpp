@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace klock::redis {
@@ -37,6 +38,13 @@ struct ScriptCall {
   // while it waits for the script's answer.
   bool logs = false;
 };
+
+// The call of the script that takes these arguments, such as a scripts::Acquire.
+template <class Arguments>
+ScriptCall script_call(const Arguments& arguments, std::vector<std::string_view> keys,
+                       std::vector<std::string_view> common_keys = {}) {
+  return {Arguments::k_script, std::move(keys), std::move(common_keys), arguments.argv()};
+}
 
 // Runs scripts over a connection of its own, which it opens when needed, and listens on one channel between
 // calls. It finds out whether it can use the script cache, pub/sub and the keys that all locks share (index,

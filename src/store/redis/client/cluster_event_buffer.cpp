@@ -17,6 +17,10 @@ bool had_no_effect(Cause cause) {
          cause == Cause::split;
 }
 
+ScriptCall notes_call(const std::vector<std::string>& keys, const std::vector<std::string_view>& updates) {
+  return script_call(scripts::Notes{.updates = updates}, {}, {keys.begin(), keys.end()});
+}
+
 }  // namespace
 
 ClusterEventBuffer::ClusterEventBuffer(const Topology& topology,
@@ -32,8 +36,7 @@ ClusterEventBuffer::~ClusterEventBuffer() {
 void ClusterEventBuffer::connect_meanwhile() {
   if (connecting_.reserve() != 0) return;
   connecting_.run([this, deadline = BootClock::now() + k_time] {
-    static_cast<void>(
-        client_->call({scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {}}, deadline, Interrupt{}));
+    static_cast<void>(client_->call(notes_call(keys_, {}), deadline, Interrupt{}));
   });
 }
 
@@ -46,7 +49,7 @@ void ClusterEventBuffer::write() {
   const Instant now = BootClock::now();
   connecting_.join();
   if (kept_.empty() || now < not_before_) return;
-  ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
+  const ScriptCall call = notes_call(keys_, {kept_.begin(), kept_.end()});
   const auto written = client_->call(call, now + k_time, Interrupt{});
   if (written) JobRecords{*client_, keys_.back(), now + k_time}.tidy(written->text_at(1));
   if (!written) not_before_ = BootClock::now() + k_rest;

@@ -38,10 +38,10 @@ void JobRecords::tidy(std::string_view name) const {
 Io<void> JobRecords::change(const std::vector<JobChange>& changes, const std::string& lines) const {
   if (tries_scripts) {
     const std::string life = std::to_string(k_job_life.count());
-    ScriptCall call{scripts::k_change_jobs, {key}, {}, {life, lines}};
-    for (const JobChange& one : changes)
-      call.arguments.insert(call.arguments.end(), {one.name, one.before, one.after});
-    auto done = client.call(call, deadline, interrupt);
+    std::vector<std::string_view> words;
+    for (const JobChange& one : changes) words.insert(words.end(), {one.name, one.before, one.after});
+    const scripts::ChangeJobs arguments{.life = life, .lines = lines, .changes = words};
+    auto done = client.call(script_call(arguments, {key}), deadline, interrupt);
     if (done) return {};
     if (!client.no_scripts()) return Unexpected<Fault>(std::move(done).error());
   }

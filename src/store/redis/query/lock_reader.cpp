@@ -168,7 +168,7 @@ void LockReader::Reading::parse(const Reply* answers, std::int64_t now_ms) {
   const Entries waiters = entries_of(answers[a_waiters]);
   constexpr std::int64_t k_no_key = -2;
   const bool nothing = pttl == k_no_key;
-  if (!other_type && (nothing || answers[a_value].text == k_mark)) {
+  if (!other_type && (nothing || answers[a_value].text == KeyValue::shared)) {
     parse_holders(answers[a_readers], holders, waiters, now_ms);
     parse_holders(answers[a_slots], holders, waiters, now_ms);
   }

@@ -61,8 +61,8 @@ std::optional<Event> overdue_hold(std::string_view field, std::string_view value
   event.fence = leading_number<std::uint64_t>(entry->fence);
   event.who = std::move(details.who);
   event.held = Milliseconds(std::max<std::int64_t>(ended_ms - entry->since_ms, 0));
-  event.unrenewed = entry->state == k_detached;
-  if (entry->state == k_run && event.who.has_result) event.result = RunResult::failed;
+  event.unrenewed = entry->state == HoldState::detached;
+  if (entry->state == HoldState::run && event.who.has_result) event.result = RunResult::failed;
   return event;
 }
 

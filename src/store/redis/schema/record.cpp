@@ -60,10 +60,11 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   take_mode(entry->mode, result);
   result.holder.shares = result.mode != Mode::exclusive;
   result.holder.in_slot = result.mode == Mode::slots;
-  result.holder.cooldown = entry->state == k_cooldown;
-  result.holder.may_run_elsewhere = entry->state == k_left;  // the hosts of joined runs are not stored
+  result.holder.cooldown = entry->state == HoldState::cooldown;
+  result.holder.may_run_elsewhere =
+      entry->state == HoldState::left;  // the hosts of joined runs are not stored
   Details details = parse_details(entry->details);
-  if (details.ttl > Milliseconds(0) && (entry->state == k_run || entry->state == k_script))
+  if (details.ttl > Milliseconds(0) && (entry->state == HoldState::run || entry->state == HoldState::script))
     result.holder.ttl = details.ttl;
   result.lacks_pubsub = details.lacks_pubsub;
   result.name = std::move(details.name);
@@ -203,7 +204,7 @@ std::optional<WaitEntry> parse_wait_entry(std::string_view entry) {
   wait.alive_until_ms = words.number<std::int64_t>();
   wait.since_ms = words.number<std::int64_t>();
   words.next();  // skip the waiter's ttl
-  wait.polls = words.next() == "1";
+  wait.polls = words.next() == Flag::yes;
   take_mode(words.next(), wait);
   if (!words.good()) return std::nullopt;
   wait.details = words.rest();

@@ -5,6 +5,7 @@
 
 #include "lease/claim.hpp"
 #include "lease/lock_state.hpp"
+#include "store/redis/schema/script_values.hpp"
 #include "store/redis/wire/reply.hpp"
 
 #include <cstdint>
@@ -57,16 +58,9 @@ struct HoldEntry {
   std::string fence;
   std::string mode;
   std::int64_t min_hold_ms = 0;
-  std::string state;  // k_run, k_cooldown, k_left, k_script or k_detached
+  std::string state;  // a HoldState
   std::string details;
 };
-constexpr const char* k_run = "0";       // held by a run
-constexpr const char* k_cooldown = "1";  // released, but kept for the rest of its --min-hold
-constexpr const char* k_left = "2";      // released by its holder, but kept for the runs that have joined it
-constexpr const char* k_script = "3";    // held for a shell script, by a keeper
-constexpr const char* k_detached = "4";  // held without any process
-// The value of the lock's key while the lock is held by readers or in slots.
-constexpr const char* k_mark = "klock:shared";
 // nullopt: the entry is damaged or empty.
 std::optional<HoldEntry> parse_hold_entry(std::string_view entry);
 std::string hold_entry_text(const HoldEntry& entry);

@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: MIT
-// The type of an embedded Lua script. cmake/Scripts.cmake generates the scripts themselves (scripts.hpp).
+// The types of an embedded Lua script and of its arguments. The build generates the scripts themselves
+// (scripts.hpp) from scripts/interface.cmake.
 #pragma once
+
+#include <concepts>
+#include <initializer_list>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
 
 namespace klock::redis {
 
@@ -9,5 +17,26 @@ struct Script {
   const char* sha;  // SHA-1 of `text`
   const char* text;
 };
+
+// A view of the caller's data. It has no default, so a call that leaves out an argument does not compile.
+template <class View>
+struct Required {
+  template <std::convertible_to<View> Given>
+  Required(const Given& given) : value(given) {}  // NOLINT(google-explicit-constructor)
+  Required(std::string&&) = delete;               // The view would outlive the string.
+  View value;
+};
+using Argument = Required<std::string_view>;
+using ListArgument = Required<std::span<const std::string_view>>;
+
+// The strings in the order in which a script gets them.
+inline std::vector<std::string_view> argv_of(std::initializer_list<Argument> arguments,
+                                             std::span<const std::string_view> list = {}) {
+  std::vector<std::string_view> argv;
+  argv.reserve(arguments.size() + list.size());
+  for (const Argument& argument : arguments) argv.push_back(argument.value);
+  argv.insert(argv.end(), list.begin(), list.end());
+  return argv;
+}
 
 }  // namespace klock::redis

@@ -1,25 +1,4 @@
 -- Tries to take the lock, claims a grant, or joins the queue. A waiter also calls this script for each poll.
--- ARGV:
---    1  token
---    2  ttl (ms)
---    3  the kind of attempt:
---         enqueue   join the queue if the lock is busy
---         once      give up if the lock is busy
---         unprobed  like once, but the client has sent no probe (a plain write, see role_check.hpp) before the script
---         claim     turn our grant into a hold
---         vote      get this server's vote in a Redlock. A vote is not a hold yet: its fence is only proposed (the entry
---                   has fence 0). settle.lua stores the fence and logs the acquisition.
---    4  our number in the queue (0: none yet)
---    5  1 if we poll instead of listening on our channel, else 0
---    6  mode: exclusive, shared or slotsN
---    7  the lifetime of our entry in WAITERS (ms)
---    8  details (JSON)
---    9  the most waiters that the queue may have ('': any number)
---   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
---   11  the time of our last unanswered release ('': none); see revoke_releases() in common.lua
---   12  the job, for write_job() in base.lua ('': none)
---   13  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue, or downgrades
---       for Claim::downgrades. The word queued before them says that we were in the queue, and allows the reply 'forgotten'.
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
@@ -36,19 +15,19 @@
 --       holder      see describe() in holds.lua
 --       full        'full' if the queue is full, else ''
 --       answer_due  the time (ms) left for a waiter in our way to show that it is not frozen (0: no waiter was asked)
-local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
-local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
-results[token], jobs[token] = '', ARGV[12]
+local token, ttl, how, number = Arg.token, tonumber(Arg.ttl), Arg.how, tonumber(Arg.number)
+local mode, life, details = Arg.mode, tonumber(Arg.waiter_life), Arg.details
+results[token], jobs[token] = '', Arg.job
 local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
-if how == 'unprobed' then
+if how == How.unprobed then
   if needs_probe then return {'probe'} end
-  how = 'once'
+  how = How.once
 end
 
 -- Call this once we have something that a late release could end. As a first write, it would fail on a server out of memory.
 local function revoke_ours()
-  if ARGV[11] ~= '' then revoke_releases(token, ARGV[11], life) end
+  if Arg.revoked ~= '' then revoke_releases(token, Arg.revoked, life) end
 end
 
 -- Removes the entries of other holders whose lease has ended unnoticed, and logs each as expired.
@@ -91,8 +70,8 @@ local function hold(place)
   end
   if not holder then
     if not may_publish() then details = string.gsub(details, '^{', '{"mute":true,') end
-    holder = {since = now, fence = how == 'vote' and '0' or fence, mode = mode, min_hold = 0,
-              state = ARGV[10], details = details}
+    holder = {since = now, fence = how == How.vote and '0' or fence, mode = mode, min_hold = 0,
+              state = Arg.state, details = details}
     if held == 'several' then
       redis.call('DEL', FENCE)
       redis.call('ZREVRANGE', READERS, '0', '0')
@@ -103,14 +82,14 @@ local function hold(place)
       drop_entries()
       redis.call('DEL', HOLDERS)
     end
-    if how ~= 'vote' then redis.call('SET', FENCE, fence, 'PX', '86400000') end
+    if how ~= How.vote then redis.call('SET', FENCE, fence, 'PX', '86400000') end
     -- The answer is not needed: this call only tests the right to HGET.
     redis.call('HGET', HOLDERS, token)
   end
   write_holder(token, holder, lasts)
   revoke_ours()
   note_in_index(ttl)
-  if is_new and how ~= 'vote' then log('acquired', token, holder, {'waited', text(waited), 'ttl', ARGV[2]}) end
+  if is_new and how ~= How.vote then log('acquired', token, holder, {'waited', text(waited), 'ttl', Arg.ttl}) end
   return {'held', fence, restarted and 'restarted'}
 end
 
@@ -191,7 +170,7 @@ local function enqueue()
   end
   local before = waiter_of(token)
   redis.call('HSET', WAITERS, token, text(now + life) .. ' ' .. text(before and before.since or now) .. ' ' ..
-             text(ttl) .. ' ' .. ARGV[5] .. ' ' .. mode .. ' ' .. details)
+             text(ttl) .. ' ' .. Arg.polls .. ' ' .. mode .. ' ' .. details)
   extend(QUEUE, life)
   extend(WAITERS, life)
   revoke_ours()
@@ -232,11 +211,11 @@ end
 -- Whether we may join the hold with the token `ancestor`. A hold in cooldown cannot be joined. After its holder has released
 -- it, a hold can be joined only from within a run that has already joined it.
 local function covers(ancestor, holder)
-  if not holder or holder.state == '1' then return false end
-  if holder.state ~= '2' then return true end
+  if not holder or holder.state == HoldState.cooldown then return false end
+  if holder.state ~= HoldState.left then return true end
   for _, joiner in ipairs(joiners_of(ancestor)) do
-    for i = 13, #ARGV do
-      if ARGV[i] == joiner then return true end
+    for _, other in ipairs(Arg.ancestors) do
+      if other == joiner then return true end
     end
   end
   return false
@@ -244,7 +223,9 @@ end
 
 -- Makes the exclusive hold of `ancestor` a shared one, if it lasts only for one joined run. Returns the hold's place.
 local function downgrade(ancestor, holder)
-  if holder.state ~= '2' or #joiners_of(ancestor) ~= 1 or redis.call('HGET', REQUESTS, id_of(ancestor)) then return K end
+  if holder.state ~= HoldState.left or #joiners_of(ancestor) ~= 1 or redis.call('HGET', REQUESTS, id_of(ancestor)) then
+    return K
+  end
   local left = math.max(left_of(ancestor, K), 1)
   kind, holder.mode = 'none', 'shared'  -- so that lease() replaces the token in K with MARK
   lease(ancestor, READERS, left)
@@ -257,12 +238,11 @@ end
 -- whose waiters may be waiting for our ancestor. Every other claim is recorded in JOINED, so that the hold lasts while that run
 -- does.
 local function join()
-  for i = 13, #ARGV do
-    local ancestor = ARGV[i]
+  for _, ancestor in ipairs(Arg.ancestors) do
     local place = place_of(ancestor)
     local holder = place and holder_of(ancestor)
     if covers(ancestor, holder) then
-      if place == K and ARGV[#ARGV] == 'downgrades' then place = downgrade(ancestor, holder) end
+      if place == K and Arg.downgrades == Flag.yes then place = downgrade(ancestor, holder) end
       if place ~= K and mode == 'shared' then return hold_or_undo(nil) end
       if place ~= K and (mode == 'exclusive' or place == READERS) then return {'upgrade', holder.mode} end
       if place == SLOTS and holder.mode ~= mode then return {'slots', cap_of(holder.mode)} end
@@ -286,13 +266,14 @@ local covered = not place and join()
 if covered then return covered end
 local pause = not (place and holder_of(token)) and redis.pcall('GET', PAUSE)
 if type(pause) == 'string' and pause ~= '' then
-  if how ~= 'vote' then log_no_lock('timed_out', 'it is paused') end
+  if how ~= How.vote then log_no_lock('timed_out', 'it is paused') end
   return {'paused', pause}
 end
 if place then return hold_or_undo(place) end
-if held == 'several' and mode == 'shared' and ARGV[#ARGV] == 'passes' then return hold_or_undo(nil) end
+if held == 'several' and mode == 'shared' and Arg.passes_queue == Flag.yes then return hold_or_undo(nil) end
 -- A fence shows that the holder has been back. One slot holder that is back does not show that all are.
-if ARGV[13] == 'queued' and held ~= 'one' and not waiter_of(token) and (cap_of(mode) or redis.call('EXISTS', FENCE) == 0) then
+if Arg.was_queued == Flag.yes and held ~= 'one' and not waiter_of(token) and
+   (cap_of(mode) or redis.call('EXISTS', FENCE) == 0) then
   return {'forgotten'}
 end
 local theirs = other_slots(mode)
@@ -308,13 +289,13 @@ if our_turn then
 end
 
 local ahead = 0
-local full = how == 'enqueue' and is_full(tonumber(ARGV[9]))
-if how == 'enqueue' and not full then
+local full = how == How.enqueue and is_full(tonumber(Arg.max_waiters))
+if how == How.enqueue and not full then
   number = enqueue()
   ahead = ahead_of_us()
 else
-  if full or how == 'once' then log_no_lock('timed_out') end
-  if how == 'once' then
+  if full or how == How.once then log_no_lock('timed_out') end
+  if how == How.once then
     -- We have left the queue, so readers that waited behind us may now get the lock.
     if held == 'several' then hand_over() end
   end

@@ -1,4 +1,4 @@
--- The first part of every script that uses the library files (see cmake/Scripts.cmake). Redis creates each function anew at
+-- The first part of every script that uses the library files (see interface.cmake). Redis creates each function anew at
 -- each call, so this file has only what the fast paths (short_*.lua) need too.
 local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]

@@ -1,13 +1,12 @@
--- On its own. Changes records of jobs; see JobChange in lease/jobs/job_record.hpp.
--- ARGV: the life of the key (ms), the lines to append, and then the name, `before` and `after` of each change.
+-- Changes records of jobs; see JobChange in lease/jobs/job_record.hpp.
 local JOBS = KEYS[1]
-for i = 3, #ARGV, 3 do
-  local name, before = ARGV[i], ARGV[i + 1]
+for i = 1, #Arg.changes, 3 do
+  local name, before, after = unpack(Arg.changes, i, i + 2)
   local record = redis.call('HGET', JOBS, name) or ''
   if string.sub(record, 1, #before) == before then
-    record = ARGV[i + 2] .. string.sub(record, #before + 1) .. ARGV[2]
+    record = after .. string.sub(record, #before + 1) .. Arg.lines
     if record == '' then redis.call('HDEL', JOBS, name) else redis.call('HSET', JOBS, name, record) end
   end
 end
-redis.call('PEXPIRE', JOBS, ARGV[1])
+redis.call('PEXPIRE', JOBS, Arg.life)
 return {'done'}

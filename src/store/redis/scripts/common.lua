@@ -1,4 +1,4 @@
--- The entries of a lock. This file follows log.lua in every script that deals with a lock.
+-- The entries of a lock.
 
 -- On a Cluster, the updates for the shared keys; see keys.lua.
 local notes = INDEX == K and {} or nil
@@ -7,7 +7,7 @@ local function id_of(token) return string.sub(token, 1, 12) end
 
 -- The value of K while the lock is held by readers or in slots. READERS and SLOTS then have the holders' tokens, each with the
 -- time (ms) when its lease ends.
-local MARK = 'klock:shared'
+local MARK = KeyValue.shared
 
 -- The state of the lock, as look() in holds.lua has read it:
 --   kind    the type of K
@@ -154,17 +154,12 @@ end
 
 -- Parses the entry of `token` in HOLDERS. Returns nil if the entry is missing or damaged. Its format is
 --   since(ms) fence mode min_hold(ms) state details
--- where min_hold is 0 until the release sets it, and state is one of:
---   0  held by a run
---   1  in cooldown
---   2  released by its holder, but kept for the runs that have joined it
---   3  held for a shell script
---   4  detached: held without any process
+-- where min_hold is 0 until the release sets it, and state is a HoldState.
+local HOLD_ENTRY = '^(%d+) (%d+) (%w+) (%d+) ([' .. HoldState.all .. ']) (.*)$'
 local function holder_of(token)
   local entry = redis.call('HGET', HOLDERS, token)
   if not entry then return nil end
-  local since, fence, mode, min_hold, state, details =
-      string.match(entry, '^(%d+) (%d+) (%w+) (%d+) ([0-4]) (.*)$')
+  local since, fence, mode, min_hold, state, details = string.match(entry, HOLD_ENTRY)
   if not since then return nil end
   return {entry = entry, since = tonumber(since), fence = fence, mode = mode, min_hold = tonumber(min_hold),
           state = state, details = details}
@@ -177,17 +172,18 @@ local function write_holder(token, holder, life)
 end
 
 -- Parses the entry of `token` in WAITERS. Returns nil if the entry is missing or damaged. Its format is
---   alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details
--- `polls` is 1 if the waiter does not listen on its channel. If the waiter was told when to poll next, its
+--   alive_until(ms) since(ms) ttl(ms) polls mode details
+-- The Flag `polls` says that the waiter does not listen on its channel. If the waiter was told when to poll next, its
 -- details begin with that time ("due", ms) until it has polled. An older klock ignores that field.
+local WAIT_ENTRY = '^(%d+) (%d+) (%d+) ([' .. Flag.all .. ']) (%w+) (.*)$'
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)
   if not entry then return nil end
-  local alive_until, since, ttl, polls, mode, details = string.match(entry, '^(%d+) (%d+) (%d+) ([01]) (%w+) (.*)$')
+  local alive_until, since, ttl, polls, mode, details = string.match(entry, WAIT_ENTRY)
   if not since then return nil end
   local due, rest = string.match(details, '^' .. DUE .. '(.*)$')
-  return {entry = entry, alive = tonumber(alive_until) > now, since = tonumber(since), ttl = tonumber(ttl), polls = polls == '1',
-          mode = mode, details = due and '{' .. rest or details, due = tonumber(due)}
+  return {entry = entry, alive = tonumber(alive_until) > now, since = tonumber(since), ttl = tonumber(ttl),
+          polls = polls == Flag.yes, mode = mode, details = due and '{' .. rest or details, due = tonumber(due)}
 end
 
 -- Maps the caller's token to the result that its run has reported: 'succeeded', 'failed', or '' if its
@@ -197,7 +193,7 @@ local results = {}
 -- The result that the statistics count with the event `what`, or '' for none. A run's result is counted when the run ends, so
 -- nothing more is counted for a hold that stays for joined runs or is in cooldown.
 local function result_of(what, token, entry)
-  if (what ~= '' and not ends[what]) or (entry.state or '0') ~= '0' then return '' end
+  if (what ~= '' and not ends[what]) or (entry.state or HoldState.run) ~= HoldState.run then return '' end
   local told = results[token]
   if not told then return what == 'released' and '' or result_without_run(entry.state, entry.details) end
   return told == 'succeeded' and what ~= 'released' and what ~= '' and 'failed' or told
@@ -225,7 +221,7 @@ end
 -- calls this, so the end is logged once. Does nothing for a hold that is in cooldown already. `ended` is the
 -- time of the end (ms); nil means now.
 local function log_end(what, token, holder, facts, ended)
-  if not holder or holder.state == '1' then return end
+  if not holder or holder.state == HoldState.cooldown then return end
   facts = facts or {}
   facts[#facts + 1] = 'held'
   facts[#facts + 1] = text(math.max(math.min(ended or now, now) - holder.since, 0))

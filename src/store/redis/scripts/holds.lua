@@ -1,4 +1,4 @@
--- Finds out who holds a lock, and ends holds by force or by expiry. This file comes after queue.lua.
+-- Finds out who holds a lock, and ends holds by force or by expiry.
 local sizes = {hash = 'HLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', stream = 'XLEN'}
 
 -- Another program's value may be of any size, and that must not make reading the lock slow. As in lock_reader.cpp, a string is
@@ -29,7 +29,9 @@ local function describe_string(text_at_k)
   local id, size = id_of(text_at_k), #text_at_k == LONGEST and unless_error(redis.pcall('STRLEN', K)) or #text_at_k
   local digest = digest_of(text_at_k, size)
   local holder = holder_of(text_at_k)
-  if holder then return {holder.state == '1' and 'cooldown' or 'held', 'string', id, digest, size, text(now), holder.entry} end
+  if holder then
+    return {holder.state == HoldState.cooldown and 'cooldown' or 'held', 'string', id, digest, size, text(now), holder.entry}
+  end
   local waiter = waiter_of(text_at_k)
   if waiter then return {'granted', 'string', id, digest, size, text(now), waiter.entry} end
   return {'foreign', 'string', string.sub(text_at_k, 1, 100), digest, size}
@@ -97,7 +99,7 @@ end
 -- Logs the forced removal of the hold that `shown` describes. The end of a hold in cooldown is logged
 -- already, so for such a hold only the request (who removed it, and why) is logged.
 local function log_removal(shown, token, holder, request)
-  if holder and holder.state == '1' then return log('forced', token, holder, {'request', request}) end
+  if holder and holder.state == HoldState.cooldown then return log('forced', token, holder, {'request', request}) end
   if holder then return log_end('forced', token, holder, {'request', request}) end
   log('forced', shown[4], {mode = 'exclusive', details = shown[1] == 'granted' and shown[7] or ''}, {'request', request})
 end

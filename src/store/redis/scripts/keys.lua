@@ -1,5 +1,4 @@
--- The keys of a lock. This file follows base.lua in every script that deals with a lock. A script touches only the keys in
--- KEYS, which always come in this order:
+-- The keys of a lock. A script touches only the keys in KEYS, which always come in this order:
 --   K            the lock's key: the token of an exclusive holder, or MARK
 --   HOLDERS      hash: an entry for each holder's token, see holder_of()
 --   WAITERS      hash: an entry for each waiter's token, see waiter_of()

@@ -1,5 +1,5 @@
 -- Writes the audit log (a stream) and the statistics. They only provide information: a lock must not fail
--- because of them. The build puts this file in front of common.lua, or in front of notes.lua.
+-- because of them.
 
 -- Whether an event can be added without any upkeep: EVENTS, GROUPS and STATS exist, and the expiry of STATS
 -- was renewed within the last minute.
@@ -64,9 +64,9 @@ local function count(key, what, state, facts)
   for i = 1, #facts, 2 do
     local name, ms = facts[i], tonumber(facts[i + 1])
     if name == 'waited' and what == 'timed_out' and ms == 0 then redis.pcall('HINCRBY', key, 'refused', '1') end
-    if name == 'ttl' then redis.pcall('HSET', key, state == '4' and 'uttl' or 'ttl', text(ms)) end
+    if name == 'ttl' then redis.pcall('HSET', key, state == HoldState.detached and 'uttl' or 'ttl', text(ms)) end
     local letter = letters[name]
-    if letter == 'h' and state == '4' then letter = 'u' end
+    if letter == 'h' and state == HoldState.detached then letter = 'u' end
     if letter and (letter ~= 'w' or what == 'acquired') then count_time(key, letter, ms, text(ms)) end
   end
 end
@@ -79,10 +79,10 @@ local function count_result(key, result, at)
   if number_at(key, 'last_failure') < at then redis.pcall('HSET', key, 'last_failure', text(at)) end
 end
 
--- The result to count for a hold whose run has reported none: 'failed' if a run had the hold (state 0) and
+-- The result to count for a hold whose run has reported none: 'failed' if a run had the hold and
 -- its details have "has_result":true, else ''.
 local function result_without_run(state, details)
-  return state == '0' and string.find(details, '"has_result":true', 1, true) and 'failed' or ''
+  return state == HoldState.run and string.find(details, '"has_result":true', 1, true) and 'failed' or ''
 end
 
 local function append(what, key, id, mode, details, fence, facts)

@@ -1,16 +1,14 @@
--- With log.lua alone: on a Cluster, writes the updates for the index, the log and the statistics that scripts on other slots
+-- On a Cluster, writes the updates for the index, the log and the statistics that scripts on other slots
 -- have returned (see keys.lua).
 -- KEYS:
 --   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS, as in keys.lua
--- ARGV:
---   each argument is the packed list of updates that one script has returned
 -- Reply:
 --   {'done'[, untidy]}  see write_job() in base.lua
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS = unpack(KEYS)
 local untidy
 -- An event that is written more than this many ms after it happened is logged with its original time.
 local late = 1000
-for _, packed in ipairs(ARGV) do
+for _, packed in ipairs(Arg.updates) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do
     local at, what, key, id, state = unpack(note)
     if type(what) == 'table' then

@@ -1,4 +1,4 @@
--- The queue of waiters, and the hand-over of the lock to them. This file comes after wake.lua.
+-- The queue of waiters, and the hand-over of the lock to them.
 local function leave_queue(token)
   redis.call('ZREM', QUEUE, token)
   redis.call('HDEL', WAITERS, token)

@@ -1,20 +1,17 @@
 -- Removes exactly the hold that was shown to the user, whatever the type of the lock's key.
--- ARGV:
---   1  the fingerprint of the holder that was shown
---   2  the stop request (JSON)
 -- Replies:
 --   {'done'}     the hold is removed
 --   {'changed'}  no current holder has this fingerprint
 --   {'gone'}     the lock is free
 if held == 'none' then return {'gone'} end
-local shown, token = find_shown(ARGV[1])
+local shown, token = find_shown(Arg.fingerprint)
 if not shown then return {'changed'} end
 local holder = shown[1] ~= 'foreign' and token and holder_of(token)
 local place = token and place_of(token)
 local left = place and left_of(token, place) or 0
 evict(token)
-log_removal(shown, token, holder, ARGV[2])
-if shown[1] ~= 'foreign' then order_stop(token, ARGV[2], left) end
+log_removal(shown, token, holder, Arg.request)
+if shown[1] ~= 'foreign' then order_stop(token, Arg.request, left) end
 hand_over()
 forget_in_index()
 return {'done'}

@@ -1,5 +1,5 @@
 -- Restores a hold that the server has forgotten (--on-gone reclaim). The server may have lost everything, or have gone back to
--- an older state: a snapshot, or the state of a replica. This file comes after holds.lua.
+-- an older state: a snapshot, or the state of a replica.
 
 -- Whether nobody has acquired the lock since the hold with this fence began. If so, whatever else is stored dates from before
 -- that hold, or is a grant that nobody has claimed. Another program's value and a vote in a Redlock cannot be dated, so with
@@ -47,7 +47,7 @@ end
 -- Whether the hold may be restored. A hold that was released or removed stays ended, however often a request is repeated.
 local function may_restore(token, fence, mode)
   local own = holder_of(token)
-  if fence == '0' or (own and own.state == '1') or redis.call('HGET', REQUESTS, id_of(token)) then return false end
+  if fence == '0' or (own and own.state == HoldState.cooldown) or redis.call('HGET', REQUESTS, id_of(token)) then return false end
   if not is_newest(token, fence) and not has_witness(token, fence, mode) then return false end
   local told = last_event(K, id_of(token))
   return told ~= 'released' and told ~= 'lost'
@@ -59,7 +59,9 @@ local function end_older(token, mode)
   for other, holder in pairs(stored_holders()) do
     if other ~= token and (mode == 'exclusive' or holder.mode == 'exclusive') then
       redis.call('HDEL', HOLDERS, other)
-      if holder.state ~= '1' then log('released', other, holder, {'reason', 'it had ended; the server forgot how'}) end
+      if holder.state ~= HoldState.cooldown then
+        log('released', other, holder, {'reason', 'it had ended; the server forgot how'})
+      end
     end
   end
   if mode == 'exclusive' then redis.call('DEL', READERS, SLOTS) end

@@ -1,16 +1,16 @@
 -- The fast path of acquire.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
 -- the usual case: an exclusive claim without --once, for a lock that is free and has no waiters, or that was
 -- granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
-local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
+local token, ttl, how, details, state = Arg.token, Arg.ttl, Arg.how, Arg.details, Arg.state
 local may = redis.acl_check_cmd  -- since Redis 7.0
-if not may or not STATS or how == 'vote' or ARGV[6] ~= 'exclusive' or ARGV[11] ~= '' or ONCE ~= K then break end
+if not may or not STATS or how == How.vote or Arg.mode ~= 'exclusive' or Arg.revoked ~= '' or ONCE ~= K then break end
 
 local since
-if how == 'claim' then
+if how == How.claim then
   if redis.pcall('GET', K) ~= token or redis.call('EXISTS', HOLDERS, READERS, SLOTS, JOINED, PAUSE) > 0 then break end
   since = string.match(redis.call('HGET', WAITERS, token) or '', '^%d+ (%d+) ')
   if not since then break end
-elseif ARGV[13] == 'queued' or redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED, PAUSE) > 0 then
+elseif Arg.was_queued == Flag.yes or redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED, PAUSE) > 0 then
   break
 end
 -- Leave the attempt to acquire.lua if the details must be shortened (open.lua) or the statistics need their
@@ -24,7 +24,7 @@ local id = string.sub(token, 1, 12)
 local asked, fit = pcall(function()
   return may('GET', K) and may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
          may('HDEL', K, '') and may('ZREM', K, '') and may('ZRANGE', K, '', '') and
-         may('PUBLISH', string.sub(QUEUE, 1, -6) .. 'wake:' .. id, '') and
+         may('PUBLISH', channel_of(token), '') and
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
 if not asked or not fit then break end
@@ -65,8 +65,8 @@ end
 if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 and redis.pcall('EXISTS', GROUPS) == 1 then
   redis.pcall('ZADD', GROUPS, began .. '.5', STATS)
 end
-redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
+redis.pcall('HSET', STATS, state == HoldState.detached and 'uttl' or 'ttl', ttl,
             'open ' .. id .. ' ' .. K, ends_at .. ' ' .. entry)
 count_time(STATS, 'w', waited, waited_text)
-write_job(ARGV[12], now, 'acquired', '', '')
+write_job(Arg.job, now, 'acquired', '', '')
 return {'held', fence}

@@ -2,22 +2,25 @@
 -- own exclusive hold, without --once or --min-hold, which nobody has joined or has asked to stop. The first
 -- waiter, if there is one, must want the lock exclusively and be listening. `break` leaves every other case
 -- to release.lua, before anything is written.
-local token, what = ARGV[1], ARGV[7]
-if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
+local token = Arg.token
+if not STATS or Arg.whose ~= Whose.own or Arg.marker ~= '' or Arg.min_hold ~= '0' then break end
+if Arg.if_gone ~= IfGone.report and Arg.if_gone ~= IfGone.reclaim then break end
+if Arg.event == '' or Arg.event == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
 if others > 1 or redis.pcall('GET', K) ~= token then break end
-local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
+local since, fence, state, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 (%d) (.*)')
+if state ~= HoldState.run and state ~= HoldState.script then break end
 -- The keys of the log and the statistics need only exist: the next acquisition renews their expiry.
-if not since or fence == '0' or redis.pcall('EXISTS', EVENTS, GROUPS, STATS) ~= 3 then break end
+if fence == '0' or redis.pcall('EXISTS', EVENTS, GROUPS, STATS) ~= 3 then break end
 
 if others == 0 then
   redis.call('DEL', K, HOLDERS)
   redis.pcall('ZREM', INDEX, K)
 else
-  --include wake
   local first = redis.call('ZRANGE', QUEUE, '0', '0')[1]
-  local alive_until, ttl = string.match(first and redis.call('HGET', WAITERS, first) or '', '^(%d+) %d+ (%d+) 0 exclusive ')
-  if not ttl or tonumber(alive_until) <= now or tonumber(ttl) < TURN then break end
+  local entry = first and redis.call('HGET', WAITERS, first) or ''
+  local alive_until, ttl, polls = string.match(entry, '^(%d+) %d+ (%d+) (%d) exclusive ')
+  if polls ~= Flag.no or tonumber(alive_until) <= now or tonumber(ttl) < TURN then break end
   -- listens() will not do here, because it also returns true if we may not run PUBSUB.
   if redis.pcall('PUBSUB', 'NUMSUB', channel_of(first))[2] ~= 1 then break end
   redis.call('DEL', K, HOLDERS)
@@ -28,11 +31,11 @@ else
     redis.call('ZREM', QUEUE, first)
   end
 end
-if ARGV[2] == '1' then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
-local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), ARGV[13]
+if Arg.if_gone == IfGone.reclaim then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
+local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), Arg.result
 local held_text = text(held)
 redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', id,
-            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', held_text)
+            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', Arg.reason, 'held', held_text)
 redis.pcall('HINCRBY', STATS, 'released', '1')
 count_time(STATS, 'h', held, held_text)
 if result ~= '' then
@@ -41,5 +44,5 @@ if result ~= '' then
 end
 local field = 'open ' .. id .. ' ' .. K
 if redis.pcall('HDEL', STATS, field) == 0 then redis.pcall('HDEL', OTHER_STATS, field) end
-local untidy = write_job(ARGV[15], now, 'released', held_text, result)
+local untidy = write_job(Arg.job, now, 'released', held_text, result)
 return untidy and {'done', '', '', untidy} or {'done'}

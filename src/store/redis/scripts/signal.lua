@@ -1,5 +1,4 @@
--- On its own (without the library files): wakes a waiter for a lock of python-redis-lock, as a release by
--- that library does.
+-- Wakes a waiter for a lock of python-redis-lock, as a release by that library does.
 -- KEYS:
 --   1  the lock's list of signals
 -- Replies:

@@ -29,7 +29,7 @@ local function call_waiter(token, wait)
   local entry = redis.call('HGET', WAITERS, token) or ''
   local due = string.match(entry, '^[%w ]+' .. DUE)
   if due and tonumber(due) <= now + wait then return true end
-  local polls = string.find(entry, '^%d+ %d+ %d+ 1 ')
+  local polls = string.match(entry, '^%d+ %d+ %d+ (%d) ') == Flag.yes
   if not polls and not tell(token, 'next ' .. text(wait)) then return false end
   local noted, count = string.gsub(entry, due and DUE or '{', '{"due":' .. text(now + wait) .. ',', 1)
   if count > 0 then redis.pcall('HSET', WAITERS, token, noted) end  -- a server that is out of memory may refuse this

@@ -44,6 +44,10 @@ Milliseconds waiter_life(Duration ttl) {
   return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
 }
 
+std::string_view flag(bool is_set) {
+  return is_set ? Flag::yes : Flag::no;
+}
+
 }  // namespace
 
 ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix, Claim claim)
@@ -61,25 +65,34 @@ ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix
       always_probes_(role_check(topology, claim_).has_value()),
       client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_)) {}
 
-ScriptCall ScriptSession::acquire_call(How how) {
-  constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};
+ScriptCall ScriptSession::acquire_call(std::string_view how) {
   const bool probe = always_probes_ || how != How::once;
-  const char* word = probe ? k_words.at(static_cast<std::size_t>(how)) : "unprobed";
   revoked_ = last_unanswered_release(claim_);
-  ScriptCall call{scripts::k_acquire,
-                  keys_.own(once_key_),
-                  keys_.common(),
-                  {claim_.token.value, ttl_, word, number_, client_.can_listen() ? "0" : "1", mode_,
-                   waiter_life_, details_, max_waiters_, entry_state(claim_), revoked_, job_start_},
-                  how == How::enqueue};
-  call.probe = probe;
-  call.logs = true;
   // A broken connection alerts the holder too, and the wait loop leaves it the shorter time that it then
   // needs.
-  if (client_.connected() && BootClock::now() < reclaim_end_) call.arguments.emplace_back("queued");
-  for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
-  if (claim_.downgrades || claim_.passes_queue)
-    call.arguments.push_back(claim_.downgrades ? "downgrades" : "passes");
+  const bool was_queued = client_.connected() && BootClock::now() < reclaim_end_;
+  std::vector<std::string_view> ancestors;
+  for (const Token& ancestor : claim_.ancestors) ancestors.push_back(ancestor.value);
+  const scripts::Acquire arguments{.token = claim_.token.value,
+                                   .ttl = ttl_,
+                                   .how = probe ? how : How::unprobed,
+                                   .number = number_,
+                                   .polls = flag(!client_.can_listen()),
+                                   .mode = mode_,
+                                   .waiter_life = waiter_life_,
+                                   .details = details_,
+                                   .max_waiters = max_waiters_,
+                                   .state = entry_state(claim_),
+                                   .revoked = revoked_,
+                                   .job = job_start_,
+                                   .was_queued = flag(was_queued),
+                                   .passes_queue = flag(claim_.passes_queue && !claim_.downgrades),
+                                   .downgrades = flag(claim_.downgrades),
+                                   .ancestors = ancestors};
+  ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
+  call.subscribe = how == How::enqueue;
+  call.probe = probe;
+  call.logs = true;
   tried_ = true;
   return call;
 }
@@ -98,7 +111,7 @@ Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt
   return take(enqueue ? How::enqueue : How::once, deadline, interrupt);
 }
 
-Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interrupt) {
+Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Interrupt interrupt) {
   if (begun_ && *begun_ != how) client_.drop_begun();
   begun_.reset();
   poll_at_ = k_never;
@@ -145,7 +158,7 @@ Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
 
 // Interprets the reply of acquire.lua. nullopt: the reply took so long that too little of the lease is left
 // to start a command. The caller then runs the script again, which renews the lease.
-Result<std::optional<Attempt>> ScriptSession::parse_attempt(const Reply& answer, How how) {
+Result<std::optional<Attempt>> ScriptSession::parse_attempt(const Reply& answer, std::string_view how) {
   const std::string_view word = answer.text_at(0);
   if (word == "held" || word == "joined") {
     const bool own = word == "held";
@@ -182,7 +195,7 @@ Lease ScriptSession::joined(const Reply& answer) {
                static_cast<std::uint64_t>(answer.number_at(1)), true, Token{token_}.id()};
 }
 
-Busy ScriptSession::busy(const Reply& answer, How how) {
+Busy ScriptSession::busy(const Reply& answer, std::string_view how) {
   const std::int64_t pttl = answer.number_at(3);
   Occupant holder = parse_occupant(keys_.key, answer.at(4), pttl);
   Busy result;
@@ -290,27 +303,34 @@ Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
   }
 }
 
-// The scripts' argument that says who keeps the hold: this process ("own") or another one ("other").
-const char* ScriptSession::whose() const {
-  return !tried_ && claim_.by_token ? "other" : "own";
+std::string_view ScriptSession::whose() const {
+  return !tried_ && claim_.by_token ? Whose::other : Whose::own;
 }
 
-std::string_view ScriptSession::reclaim() const {
-  if (one_of_several_ && !has_joined()) return adds_ ? "3" : "2";
-  return claim_.reclaim ? "1" : "0";
+std::string_view ScriptSession::if_gone() const {
+  if (one_of_several_ && !has_joined()) return adds_ ? IfGone::redlock_add : IfGone::redlock_report;
+  return claim_.reclaim ? IfGone::reclaim : IfGone::report;
 }
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
-  return {scripts::k_renew,
-          keys_.own(),
-          keys_.common(),
-          {token_, ttl, fence_, reclaim(), hold_mode_, details_,
-           has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
-           result_name(result_of(claim_, command_started_, false)), revoked_, end_to_shorten},
-          client_.subscribed(),
-          false,
-          true};
+  const scripts::Renew arguments{.token = token_,
+                                 .ttl = ttl,
+                                 .fence = fence_,
+                                 .if_gone = if_gone(),
+                                 .mode = hold_mode_,
+                                 .details = details_,
+                                 .joiner = has_joined() ? claim_.token.value : std::string_view(),
+                                 .state = entry_state(claim_),
+                                 .whose = whose(),
+                                 .result = result_name(result_of(claim_, command_started_, false)),
+                                 .revoked = revoked_,
+                                 .end_to_shorten = end_to_shorten};
+  ScriptCall call = script_call(arguments, keys_.own(), keys_.common());
+  call.subscribe = client_.subscribed();
+  call.patient = false;
+  call.probe = true;
+  return call;
 }
 
 Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
@@ -319,7 +339,9 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
   // While a move splits the Cluster slot over two servers, hold_on.lua can confirm our hold from the lock's
   // key alone. It cannot tell why a hold is missing, so we try it and renew.lua in turn.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
-    const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
+    ScriptCall hold_on = script_call(scripts::HoldOn{.token = token_, .ttl = ttl}, {keys_.key});
+    hold_on.patient = false;
+    hold_on.probe = true;
     answer = client_.call(hold_on, deadline, interrupt);
     const Instant again = BootClock::now() + pauses.next();
     if (answer || answer.error().cause != Cause::split || again >= deadline) break;
@@ -360,15 +382,22 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);
   const std::string job = job_argument(EventKind::released, claim_, end.reason);
-  const ScriptCall call{
-      scripts::k_release,
-      keys_.own(once_key_),
-      keys_.common(),
-      {claim_.token.value, silent_ ? "0" : reclaim(), marker, keep_, has_joined() ? "joined" : whose(),
-       min_hold, silent_ ? std::string_view() : event_name(end.kind), end.reason, fence_, hold_mode_,
-       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded)), sent,
-       job},
-      false};
+  const scripts::Release arguments{.token = claim_.token.value,
+                                   .if_gone = silent_ ? IfGone::report : if_gone(),
+                                   .marker = marker,
+                                   .marker_life = keep_,
+                                   .whose = has_joined() ? Whose::joined : whose(),
+                                   .min_hold = min_hold,
+                                   .event = silent_ ? std::string_view() : event_name(end.kind),
+                                   .reason = end.reason,
+                                   .fence = fence_,
+                                   .mode = hold_mode_,
+                                   .details = details_,
+                                   .state = entry_state(claim_),
+                                   .result = result_name(result_of(claim_, command_started_, end.succeeded)),
+                                   .sent_at = sent,
+                                   .job = job};
+  const ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
   const Instant until =

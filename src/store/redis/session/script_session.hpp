@@ -8,7 +8,6 @@
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
 
-#include <array>
 #include <optional>
 #include <string>
 
@@ -58,19 +57,18 @@ class ScriptSession final : public Hold {
   const std::optional<Error>& no_scripts() const { return client_.no_scripts(); }
 
  private:
-  enum class How { enqueue, once, claim, vote };
-
-  ScriptCall acquire_call(How how);
+  // Each `how`, like `begun_`, is a value of How.
+  ScriptCall acquire_call(std::string_view how);
   ScriptCall renew_call(std::string_view ttl, std::string_view end_to_shorten = {});
-  const char* whose() const;
-  std::string_view reclaim() const;
+  std::string_view whose() const;
+  std::string_view if_gone() const;
   bool has_joined() const { return token_ != claim_.token.value; }
-  Result<Attempt> take(How how, Instant deadline, Interrupt interrupt);
+  Result<Attempt> take(std::string_view how, Instant deadline, Interrupt interrupt);
   Io<void> check_replicas(Instant deadline, Interrupt interrupt);
-  Result<std::optional<Attempt>> parse_attempt(const Reply& answer, How how);
+  Result<std::optional<Attempt>> parse_attempt(const Reply& answer, std::string_view how);
   Lease held(const Reply& answer);
   Lease joined(const Reply& answer);
-  Busy busy(const Reply& answer, How how);
+  Busy busy(const Reply& answer, std::string_view how);
   Busy leave_time_to_reclaim();
   Instant when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
   Result<Renewal> renewal(const Reply& answer);
@@ -103,7 +101,7 @@ class ScriptSession final : public Hold {
   // Whether an attempt with How::once sends a probe (role_check.hpp), as all other attempts do. It becomes
   // true when the script asks for a probe.
   bool always_probes_;
-  std::optional<How> begun_;
+  std::optional<std::string_view> begun_;
   bool tried_ = false;    // this session has tried to take the lock; see whose()
   bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;

@@ -32,9 +32,9 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
   }
   assume_hold(fence, false);
   const std::string time = std::to_string(waited.count());
-  auto answer =
-      client_.call({scripts::k_settle, keys_.own(), keys_.common(), {token_, fence_, time, ttl_, job_start_}},
-                   deadline, interrupt);
+  const scripts::Settle arguments{
+      .token = token_, .fence = fence_, .waited = time, .ttl = ttl_, .job = job_start_};
+  auto answer = client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt);
   if (!answer) return error_of(std::move(answer).error());
   return answer->text_at(0) == "done";
 }
@@ -53,9 +53,13 @@ Status ScriptSession::note(EventKind kind, const std::string& reason, Millisecon
                            Interrupt interrupt) {
   const std::string id = claim_.token.id();
   const std::string time = std::to_string(waited.count());
-  auto logged = client_.call(
-      {scripts::k_note, keys_.own(), keys_.common(), {id, event_name(kind), mode_, details_, reason, time}},
-      deadline, interrupt);
+  const scripts::Note arguments{.id = id,
+                                .event = event_name(kind),
+                                .mode = mode_,
+                                .details = details_,
+                                .reason = reason,
+                                .waited = time};
+  auto logged = client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt);
   if (!logged) return error_of(std::move(logged).error());
   return {};
 }

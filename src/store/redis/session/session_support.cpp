@@ -6,8 +6,8 @@
 #include <algorithm>
 
 namespace klock::redis {
-const char* entry_state(const Claim& claim) {
-  return claim.detached ? k_detached : claim.for_script ? k_script : k_run;
+std::string_view entry_state(const Claim& claim) {
+  return claim.detached ? HoldState::detached : claim.for_script ? HoldState::script : HoldState::run;
 }
 
 std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim) {

@@ -23,7 +23,7 @@ inline std::string text(Milliseconds duration) {
 }
 
 // The state (HoldEntry::state) with which a hold of this claim begins.
-const char* entry_state(const Claim& claim);
+std::string_view entry_state(const Claim& claim);
 
 // The role check that a ScriptSession needs for its connections, if any. The scripts check the server's role
 // themselves (scripts/common.lua), but only when they take or renew a lock, and with a command (INFO) that an

@@ -73,8 +73,8 @@ void add_entry(const Event& event, const std::string& key, Pipeline& out) {
 std::string open_entry(const Event& event, std::int64_t now_ms) {
   ProcessInfo who = event.who;
   who.message = who.command = "";
-  const HoldEntry entry{now_ms, std::to_string(event.fence),  mode_text(event.mode, event.slots), 0,
-                        k_run,  details_json(event.lock, who)};
+  const HoldEntry entry{now_ms, std::to_string(event.fence), mode_text(event.mode, event.slots),
+                        0,      std::string(HoldState::run), details_json(event.lock, who)};
   return std::to_string(now_ms + event.ttl.value_or(Milliseconds()).count()) + " " + hold_entry_text(entry);
 }
 
@@ -205,7 +205,7 @@ void TransactionLog::write_job(Event event, std::int64_t now_ms, Instant deadlin
   records.tidy(random_below(50) == 0 ? JobRecords::k_all : event.job->name);
 }
 
-void TransactionLog::extend(const Event& event, Milliseconds life, const std::string& state,
+void TransactionLog::extend(const Event& event, Milliseconds life, std::string_view state,
                             Interrupt interrupt) {
   const Instant deadline = BootClock::now() + time_;
   const auto seen = read_state(event, deadline, interrupt);

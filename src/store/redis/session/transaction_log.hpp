@@ -29,7 +29,7 @@ class TransactionLog {
   // may have logged the end already.
   void write(const Event& event, Interrupt interrupt, bool if_open = false);
   // Updates the open hold of `event`: its lease now lasts for `life`, and its entry has the state `state`.
-  void extend(const Event& event, Milliseconds life, const std::string& state, Interrupt interrupt);
+  void extend(const Event& event, Milliseconds life, std::string_view state, Interrupt interrupt);
 
   // The client for the keys that all locks share: the index, the log and the statistics.
   Client& client();

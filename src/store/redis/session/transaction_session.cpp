@@ -174,7 +174,7 @@ HoldEntry TransactionSession::new_entry(const Seen& seen, const std::string& fen
           fence,
           mode_text(Mode::exclusive, 0),
           0,
-          entry_state(claim_),
+          std::string(entry_state(claim_)),
           details_json(claim_.lock, claim_.who, true, claim_.ttl)};
 }
 
@@ -302,7 +302,7 @@ Result<Wake> TransactionSession::wait_for_change(Instant until, Interrupt interr
 // The length of the lease after a renewal: the ttl, or the time left if that is longer. Only a detached hold
 // that no run has joined always gets the ttl, so its lease can get shorter.
 Milliseconds TransactionSession::renewed_life(const Seen& seen) const {
-  const bool relied_on = !seen.entry || seen.entry->state != k_detached || seen.joined_until > 0;
+  const bool relied_on = !seen.entry || seen.entry->state != HoldState::detached || seen.joined_until > 0;
   return relied_on ? std::max(whole(claim_.ttl), Milliseconds(seen.pttl)) : whole(claim_.ttl);
 }
 
@@ -385,7 +385,7 @@ Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, In
   if (extend) {
     confirmed_at_ = client_.sent_at();
     add_to_index(seen, life, deadline, interrupt);
-    log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : k_run, interrupt);
+    log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : HoldState::run, interrupt);
   }
   return Renewal(std::move(renewed));
 }
@@ -415,7 +415,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   };
   // Keeps the lock taken for `life`, sets the state of our entry to `state`, and writes the marker if one is
   // due.
-  const auto stay = [&](const char* state, Milliseconds life) {
+  const auto stay = [&](std::string_view state, Milliseconds life) {
     HoldEntry entry = *seen.entry;
     entry.state = state;
     if (command_started_) entry.min_hold_ms = whole(claim_.min_hold).count();
@@ -426,21 +426,21 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   };
   if (!is_mine(seen)) return out;
   // Another process's run must stop its command before the lock is released, so we only ask it to release.
-  if (is_of_another() && seen.entry && seen.entry->state == k_run) {
+  if (is_of_another() && seen.entry && seen.entry->state == HoldState::run) {
     ask();
     return out;
   }
   const Milliseconds now(seen.now_us / 1000);
   // The hold stays for the runs that have joined it. They renew it from now on, and the last of them ends it.
   if (seen.entry && seen.joined_until > 0) {
-    stay(k_left, Milliseconds(seen.joined_until) - now);
+    stay(HoldState::left, Milliseconds(seen.joined_until) - now);
     if (is_of_another()) ask();
     return out;
   }
   if (seen.entry && command_started_ && seen.request.empty()) {
     const Milliseconds rest = Milliseconds(seen.entry->since_ms) + whole(claim_.min_hold) - now;
     if (rest > Milliseconds(0)) {
-      stay(k_cooldown, rest);
+      stay(HoldState::cooldown, rest);
       return out;
     }
   }
@@ -485,7 +485,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
   }
   if (is_of_another() && over) return ReleaseResult{Released::gone};
   if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
-  if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == k_run) {
+  if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == HoldState::run) {
     const auto stands = [&]() -> Io<bool> {
       KLOCK_TRY(now, read_and_write([](const Seen&) { return Pipeline(); }, false, deadline, interrupt));
       return is_mine(now.seen);

@@ -78,7 +78,7 @@ class TransactionSession final : public Hold {
   bool is_mine(const Seen& seen) const { return seen.is_taken && seen.token == claim_.token.value; }
   // Whether our hold was released already, and stays only for its cooldown or for joined runs.
   static bool is_over(const Seen& seen) {
-    return seen.entry && (seen.entry->state == k_cooldown || seen.entry->state == k_left);
+    return seen.entry && (seen.entry->state == HoldState::cooldown || seen.entry->state == HoldState::left);
   }
   // Whether we were only given the hold's token (Claim::by_token) and did not take the lock ourselves.
   // Another process may then keep the hold, and has to be told of our release.

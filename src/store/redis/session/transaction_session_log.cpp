@@ -54,12 +54,13 @@ void TransactionSession::log_release(const Seen& seen) {
     end.who = parse_details(seen.entry->details).who;
     end.fence = leading_number<std::uint64_t>(seen.entry->fence);
     end.held = Milliseconds(std::max<std::int64_t>(seen.now_us / 1000 - seen.entry->since_ms, 0));
-    end.unrenewed = seen.entry->state == k_detached;
+    end.unrenewed = seen.entry->state == HoldState::detached;
   }
   held_since_.reset();
   end.result_only = seen.entry && seen.joined_until > 0;
   log_.write(end, {});
-  if (end.result_only) log_.extend(end, Milliseconds(seen.joined_until - seen.now_us / 1000), k_left, {});
+  if (end.result_only)
+    log_.extend(end, Milliseconds(seen.joined_until - seen.now_us / 1000), HoldState::left, {});
 }
 
 // Logs the loss of a hold that this session has acquired, unless its end is logged already. Nothing is logged

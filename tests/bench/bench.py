@@ -13,13 +13,13 @@ from collections.abc import Iterator
 
 HERE = pathlib.Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "e2e"), str(HERE.parent / "support")]
-import aims  # noqa: E402
 import costs  # noqa: E402
 import growth  # noqa: E402
 import guest  # noqa: E402
 import job_records  # noqa: E402
 import keepers  # noqa: E402
 import latency  # noqa: E402
+import ratios  # noqa: E402
 import readers  # noqa: E402
 import readme  # noqa: E402
 import recovery  # noqa: E402
@@ -45,16 +45,16 @@ def parse():
     parser.add_argument("--json", metavar="FILE", help="write the figures there too")
     parser.add_argument("--readme", metavar="FILE", nargs="?", const="-",
                         help="measure the table of tests/bench/README.md, and print it, or put it into FILE")
-    parser.add_argument("--aims", action="store_true", help="measure only the ratios of that table")
+    parser.add_argument("--ratios", action="store_true", help="measure only the ratios of that table")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
     parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios: measure that klock too, in turns with ours")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
-    if (options.readme and (options.no_peers or options.aims)) or (options.measures and (options.readme or options.aims)):
-        parser.error("--readme and --aims choose what is measured")
-    if (options.beside or options.runs != 1) and not (options.aims or options.readme):
-        parser.error("--runs and --beside need --aims or --readme")
+    if (options.readme and (options.no_peers or options.ratios)) or (options.measures and (options.readme or options.ratios)):
+        parser.error("--readme and --ratios choose what is measured")
+    if (options.beside or options.runs != 1) and not (options.ratios or options.readme):
+        parser.error("--runs and --beside need --ratios or --readme")
     if not os.access(options.klock, os.X_OK):
         parser.error(f"no klock at {options.klock}: build the preset release, or use --klock")
     return options
@@ -70,13 +70,13 @@ def new_bench(options: argparse.Namespace) -> Iterator[Bench]:
             bench.end()
 
 
-def measure_aims(options: argparse.Namespace, figures: report.Report) -> None:
-    binaries = {aims.KLOCK: options.klock} | ({aims.FORMER: options.beside} if options.beside else {})
+def measure_ratios(options: argparse.Namespace, figures: report.Report) -> None:
+    binaries = {ratios.KLOCK: options.klock} | ({ratios.FORMER: options.beside} if options.beside else {})
     found = []
     for _ in range(options.runs):
         with new_bench(options) as bench:
-            found += aims.Run(bench, binaries).measure()
-    aims.add_table(figures, found, options.runs)
+            found += ratios.Run(bench, binaries).measure()
+    ratios.add_table(figures, found, options.runs)
 
 
 def main():
@@ -85,9 +85,9 @@ def main():
         most = resource.getrlimit(limit)[1]
         resource.setrlimit(limit, (most, most))
     figures = report.Report()
-    if options.aims or options.readme:
-        measure_aims(options, figures)
-    if not options.aims:
+    if options.ratios or options.readme:
+        measure_ratios(options, figures)
+    if not options.ratios:
         with new_bench(options) as bench:
             for measure in options.measures or (readme.MEASURES if options.readme else MEASURES):
                 MEASURES[measure](bench, figures)

@@ -14,44 +14,43 @@ BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
 MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs")
-HEAD = ("what", "aim", "figure")
+HEAD = ("what", "figure")
 
 
-class Aim(NamedTuple):
-    """A row that aims.py measures: the ratio to reach, what the ratio is taken against, and the unit of the figure itself."""
-    limit: str = "-"
+class Ratio(NamedTuple):
+    """A row that ratios.py measures: what the ratio is taken against, and the unit of the figure itself."""
     base: str = "flock"
     unit: str = " ms"
 
 
-AIMS = {
-    "a run, flock": Aim(),
-    "a run, default store": Aim("at most 1.1"),
-    "a run, Redis": Aim("at most 1.2"),
-    "a run, Redis with TLS": Aim(),
-    "a run, Redis by host name": Aim(),
-    "a run, PostgreSQL": Aim("at most 1.25", "floor"),
-    "a run, etcdctl": Aim(),
-    "a run, redis-cli": Aim(),
-    "a run, redis-py": Aim(),
-    "processor time over TLS, one authority": Aim("at most 1.15", "floor"),
-    "processor time over TLS, the system's authorities": Aim("at most 1.3", "one authority"),
-    "hand-over, flock": Aim(),
-    "hand-over, default store": Aim(),
-    "hand-over, `local:/DIR`": Aim("at most 1.1"),
-    "hand-over, Redis": Aim("at most 1.35"),
-    "hand-over, Redis with TLS": Aim(),
-    "hand-over, Redis by host name": Aim(),
-    "hand-over, etcdctl": Aim(),
-    "hand-over, PostgreSQL, 1 waiter": Aim("below 1", "etcdctl"),
-    "hand-over, PostgreSQL, 8 waiters": Aim("below 1", "etcdctl"),
-    "hand-over, PostgreSQL's floor, 1 waiter": Aim(base="etcdctl"),
-    "hand-over, PostgreSQL's floor, 8 waiters": Aim(base="etcdctl"),
-    "short commands a second, `local:/DIR`": Aim("at least 0.85", unit=""),
-    "short commands a second, Redis": Aim("at least 0.7", unit=""),
-    "the Redis server's time for a run": Aim("at most 2.1", "lean", " µs"),
-    "processor time for the start of 500 local readers": Aim("at most 12", "50 readers"),
-    "processor time for `force-release` of 500 local readers": Aim("at most 12", "50 readers"),
+RATIOS = {
+    "a run, flock": Ratio(),
+    "a run, default store": Ratio(),
+    "a run, Redis": Ratio(),
+    "a run, Redis with TLS": Ratio(),
+    "a run, Redis by host name": Ratio(),
+    "a run, PostgreSQL": Ratio("floor"),
+    "a run, etcdctl": Ratio(),
+    "a run, redis-cli": Ratio(),
+    "a run, redis-py": Ratio(),
+    "processor time over TLS, one authority": Ratio("floor"),
+    "processor time over TLS, the system's authorities": Ratio("one authority"),
+    "hand-over, flock": Ratio(),
+    "hand-over, default store": Ratio(),
+    "hand-over, `local:/DIR`": Ratio(),
+    "hand-over, Redis": Ratio(),
+    "hand-over, Redis with TLS": Ratio(),
+    "hand-over, Redis by host name": Ratio(),
+    "hand-over, etcdctl": Ratio(),
+    "hand-over, PostgreSQL, 1 waiter": Ratio("etcdctl"),
+    "hand-over, PostgreSQL, 8 waiters": Ratio("etcdctl"),
+    "hand-over, PostgreSQL's floor, 1 waiter": Ratio("etcdctl"),
+    "hand-over, PostgreSQL's floor, 8 waiters": Ratio("etcdctl"),
+    "short commands a second, `local:/DIR`": Ratio(unit=""),
+    "short commands a second, Redis": Ratio(unit=""),
+    "the Redis server's time for a run": Ratio("lean", " µs"),
+    "processor time for the start of 500 local readers": Ratio("50 readers"),
+    "processor time for `force-release` of 500 local readers": Ratio("50 readers"),
 }
 
 
@@ -61,7 +60,6 @@ class Figure(NamedTuple):
     who: str
     column: str
     unit: str = ""
-    limit: str = "-"
 
     def cell(self, results: dict) -> str:
         rows = [row for row in results[self.measure]["rows"] if re.search(self.who, next(iter(row.values())))]
@@ -72,18 +70,18 @@ FIGURES = {
     "memory on Redis: a holder with its guard; a waiter": Figure("idle", "klock redis", "PSS MiB", " MiB"),
     "processor time in an idle minute on Redis: a holder; a waiter": Figure("idle", "klock redis", "CPU ms/min", " ms"),
     "the same for etcdctl": Figure("idle", "etcdctl", "CPU ms/min", " ms"),
-    "two commands overlap after klock is killed, Redis": Figure("recovery", "klock redis$", "both ran (worst)", limit="never"),
+    "two commands overlap after klock is killed, Redis": Figure("recovery", "klock redis$", "both ran (worst)"),
     "two commands overlap after etcdctl is killed": Figure("recovery", "etcdctl", "both ran (worst)"),
     "delay by 5 frozen waiters, Redis": Figure("recovery-frozen", "klock redis", "median ms", " ms"),
     "round trips before the command: one Redis; Sentinels; Cluster; Redlock": Figure("latency", "", "round trips before"),
     "round trips after the command, likewise": Figure("latency", "", "round trips after"),
-    "processor time of a keeper in a minute: idle; 50 children; 5 steps a second": Figure("keeper", "", "CPU ms/min", " ms", "11; 113; 228"),
-    "files opened: `run`; `acquire` in a script of 1 s": Figure("files", "", "files opened", limit="20; 120"),
-    "PostgreSQL: logins a second of an idle waiter with `--one-of 0-7`": Figure("guest", "^1 x .*logins", "figure", limit="0"),
-    "PostgreSQL: connections of 100 waiters: `run`; `--one-of`; `--latest`; `wait`": Figure("guest", "^100 .*kept", "figure", "", "at most 12"),
-    "24 jobs of 0.5 s on a pool of four: PostgreSQL; Redis": Figure("guest", "^24 jobs", "figure", " s", "at most 1.25 x Redis"),
-    "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure", limit="at most 200"),
-    "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs", "at most 12"),
+    "processor time of a keeper in a minute: idle; 50 children; 5 steps a second": Figure("keeper", "", "CPU ms/min", " ms"),
+    "files opened: `run`; `acquire` in a script of 1 s": Figure("files", "", "files opened"),
+    "PostgreSQL: logins a second of an idle waiter with `--one-of 0-7`": Figure("guest", "^1 x .*logins", "figure"),
+    "PostgreSQL: connections of 100 waiters: `run`; `--one-of`; `--latest`; `wait`": Figure("guest", "^100 .*kept", "figure"),
+    "24 jobs of 0.5 s on a pool of four: PostgreSQL; Redis": Figure("guest", "^24 jobs", "figure", " s"),
+    "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure"),
+    "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs"),
 }
 
 
@@ -113,15 +111,15 @@ def conditions():
 
 
 def text(results: dict) -> str:
-    rows = [list(row.values())[:len(HEAD)] for row in results["aims"]["rows"]]
-    rows += [[name, figure.limit, figure.cell(results)] for name, figure in FIGURES.items()]
+    rows = [list(row.values())[:len(HEAD)] for row in results["ratios"]["rows"]]
+    rows += [[name, figure.cell(results)] for name, figure in FIGURES.items()]
     return "\n\n".join((BEGIN, conditions(), markdown(HEAD, rows), END))
 
 
 def headline(page: str) -> str:
     """The figures of the main README, from a page that has the table."""
     def times(what: str) -> list[str]:
-        cells = (re.search(rf"^\| {what}, {setup}(?:, 1 waiter)? \|[^|]*\| [^|]*, ([^|]*) \|", page, re.M)
+        cells = (re.search(rf"^\| {what}, {setup}(?:, 1 waiter)? \| [^|]*, ([^|]*) \|", page, re.M)
                  for setup in ("flock", "default store", "Redis", "Redis by host name", "Redis with TLS", "PostgreSQL", "etcdctl"))
         return [cell[1] if cell else "-" for cell in cells]
 

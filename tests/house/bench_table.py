@@ -12,7 +12,7 @@ import surfaces
 sys.path.insert(0, str(surfaces.ROOT / "tests/bench"))
 import readme  # noqa: E402
 
-NAMES = [*readme.AIMS, *readme.FIGURES]
+NAMES = [*readme.RATIOS, *readme.FIGURES]
 
 
 def differences(page):
@@ -25,10 +25,10 @@ def differences(page):
 
 def self_test():
     def page(names, head=readme.HEAD):
-        return "\n\n".join((readme.BEGIN, readme.markdown(head, [[name, "1", "1"] for name in names]), readme.END))
+        return "\n\n".join((readme.BEGIN, readme.markdown(head, [[name, "1"] for name in names]), readme.END))
 
     assert not differences(page(NAMES))
-    for wrong in "no costs", page(NAMES[1:]), page([*NAMES, "one more"]), page(NAMES[::-1]), page(NAMES, ("what", "aim", "klock")):
+    for wrong in "no costs", page(NAMES[1:]), page([*NAMES, "one more"]), page(NAMES[::-1]), page(NAMES, ("what", "klock")):
         assert differences(wrong)
 
 

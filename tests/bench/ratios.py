@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The figures that klock has aims for, measured in turns with a former binary, and their table."""
+"""The figures that are ratios, measured in turns with a former binary, and their table."""
 import copy
 import os
 import shutil
@@ -12,7 +12,7 @@ import setups
 from costs import Walls
 from processes import cpu_to_success
 from queues import Queue
-from readme import AIMS, HEAD
+from readme import HEAD, RATIOS
 from report import Report, text
 from server_time import server_times
 from tools import Bench, Tool
@@ -23,7 +23,7 @@ TRUE = shutil.which("true")
 
 
 class Figure(NamedTuple):
-    """One cell of the table, as one run has measured it. `row` is a key of AIMS, and `who` is KLOCK or FORMER."""
+    """One cell of the table, as one run has measured it. `row` is a key of RATIOS, and `who` is KLOCK or FORMER."""
     row: str
     who: str
     ratio: float
@@ -142,7 +142,7 @@ def add_table(report: Report, figures: list[Figure], runs: int) -> None:
         if not found:
             return "-"
         ratio, value = (text(statistics.median(part)) for part in zip(*found))
-        return f"{ratio} x {AIMS[row].base}, {value}{AIMS[row].unit}"
+        return f"{ratio} x {RATIOS[row].base}, {value}{RATIOS[row].unit}"
 
-    report.add("aims", f"the median of {runs} run{'s' * (runs > 1)}", [*HEAD, FORMER],
-               [[row, aim.limit, cell(row, KLOCK), cell(row, FORMER)] for row, aim in AIMS.items()])
+    report.add("ratios", f"the median of {runs} run{'s' * (runs > 1)}", [*HEAD, FORMER],
+               [[row, cell(row, KLOCK), cell(row, FORMER)] for row in RATIOS])

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What a fault excuses: this, and nothing else. Each excuse of an overlap is a function of the older hold `a`, the younger
-one `b` and the faults. What DESIGN.md, section 1, says of it is quoted."""
+one `b` and the faults. klock-guarantees(7) states when two holders can overlap, and ARCHITECTURE.md has the laws."""
 from plan import HOSTS
 
 MSEC = 1_000_000
@@ -62,10 +62,10 @@ def is_starved(journal, begin, end, length):
 
 
 def lost_data(journal, a, b):
-    """Law 1: "... as long as the store keeps what it acknowledged ... Where that fails (failover, eviction, wiped server),
-    the fence number lets the protected resource refuse the older one." Law 2 bounds it: the command never outlives the
-    lease that was lost. Whose lease it was tells its fence, made of the server's time: its command may begin second, as a
-    host may be slow (stores.Direct)."""
+    """klock-guarantees(7), "By store": when a server has forgotten a hold, a newcomer can get the lock, with a greater
+    fence. Law 2 bounds it: the command never outlives the lease that was lost.
+    Whose lease it was tells its fence, made of the server's time: its command may begin second, as a host may be slow
+    (stores.Direct)."""
     older, younger = sorted((a, b), key=lambda hold: hold.fence)
     for fault in journal.faults.values():
         until = fault.struck if fault.kind in DIES else fault.end
@@ -76,15 +76,15 @@ def lost_data(journal, a, b):
 
 
 def whole_host_frozen(journal, a, b):
-    """Law 2: "This holds even when klock itself is SIGKILLed, SIGSTOPped, ..." - but not the guard together with it. When
+    """klock-guarantees(7), "Conditions": klock must be able to stop the work, and cannot if its guard is frozen too. When
     all go on, the guard ends the command at once; the fence is the protection meanwhile."""
     return any(fault.kind == "freeze_host" and fault.target == a.who and b.begin >= fault.begin and
                a.last <= fault.end + PROMPT + stalled(journal, fault.end, a.last) for fault in journal.faults.values())
 
 
 def guard_frozen(journal, a, b):
-    """Section 6: "If the guard dies, main stops the group." Main thaws a frozen one when the lease ends without a renewal,
-    and not before: so the command may live a moment longer."""
+    """klock thaws a frozen guard when the lease ends without a renewal, and not before: so the command may live
+    a moment longer."""
     frozen = [fault for fault in journal.faults.values() if fault.kind == "freeze_guard" and fault.target == a.who]
     doubt = [fault for fault in journal.faults.values()
              if disturbs_store(fault, a.who) and fault.meets(b.begin - 2 * a.ttl, b.begin)]
@@ -115,7 +115,7 @@ def fence(journal, a, b):
 
 
 def may_sleep(journal, hold, when):
-    """Section 3: "those further back keep their places, and may be passed while they sleep". Whether `hold` has had so many
+    """klock-postgresql(7): a waiter without a connection keeps its place, but may be passed. Whether `hold` has had so many
     waiters ahead of it that it may still be asleep at `when`. A waiter for a pool is ahead whichever item it gets."""
     if not journal.awake_waiters:
         return False
@@ -133,8 +133,8 @@ def may_sleep(journal, hold, when):
 
 
 def overtaking(journal, a, b):
-    """Whether `b` may come before `a`, who was there first. Section 6: a frozen waiter is passed over when its grant ends,
-    one without a connection at once (it may be reconnecting); the queue is the server's."""
+    """Whether `b` may come before `a`, who was there first. klock-protocol(7): a frozen waiter is passed over when its grant
+    ends, one without a connection at once (it may be reconnecting); the queue is the server's."""
     if is_starved(journal, a.start, a.begin, 100 * MSEC) or may_sleep(journal, a, b.begin):
         return True
     # A klock that hardly runs is not queued soon.

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# A test has the label of its directory; what tests/run leaves to `tests/run deep` has the label deep too.
+# A test has the label of its directory; what tests/run leaves out has the label deep too.
 # A test file appears by being written. COST: about the seconds that a long test takes, so that it is started early.
 if(KLOCK_SANITIZE MATCHES fuzzer)
   add_subdirectory(fuzz)
@@ -48,15 +48,22 @@ target_precompile_headers(klock_test_support REUSE_FROM klock_test_headers)
 target_compile_definitions(klock_test_support PUBLIC "KLOCK_JOB_DRIVER=\"$<TARGET_FILE:job_driver>\"")
 target_compile_definitions(klock_test_support PRIVATE "KLOCK_POSTGRES_DATA=\"${CMAKE_CURRENT_SOURCE_DIR}/support/postgres_data\"")
 
-# klock_test(KIND.NAME [DEEP] [ALONE] [COST SECONDS] [ENVIRONMENT NAME=VALUE...] COMMAND WORD...)
+add_custom_target(klock_deep)  # the programs that only `tests/run deep` needs
+
+# klock_test(KIND.NAME [CI | DEEP] [ALONE] [COST SECONDS] [LABELS LABEL...] [ENVIRONMENT NAME=VALUE...] COMMAND WORD...)
+# CI is for a deep test that .ci/run has too. ALONE is for a test that needs the processors, or takes them from the others, as
+# a compiler does.
 function(klock_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 test "DEEP;ALONE" COST "ENVIRONMENT;COMMAND")
+  cmake_parse_arguments(PARSE_ARGV 1 test "CI;DEEP;ALONE" COST "LABELS;ENVIRONMENT;COMMAND")
   string(REGEX MATCH "^[^.]+" labels ${name})
+  list(APPEND labels ${test_LABELS})
   set(timeout 600)
-  if(test_DEEP)
+  if(test_CI)
+    list(APPEND labels ci deep)
+  elseif(test_DEEP)
     list(APPEND labels deep)
   endif()
-  if(test_DEEP OR KLOCK_SANITIZE)
+  if(deep IN_LIST labels OR KLOCK_SANITIZE)
     set(timeout 3600)
   endif()
   list(PREPEND test_ENVIRONMENT ${test_environment})
@@ -122,9 +129,9 @@ endif()
 add_subdirectory(house)
 add_subdirectory(fault)
 add_subdirectory(package)
-klock_test(model.handover DEEP COST 200 COMMAND ${KLOCK_PYTHON} model/check.py)
+klock_test(model.handover DEEP ALONE COMMAND ${KLOCK_PYTHON} model/check.py)
 # It builds the release preset if that is not there, and makes a Debian root once.
-klock_test(package.debian DEEP COST 200 COMMAND ${KLOCK_PYTHON} package/check.py)
+klock_test(package.debian DEEP ALONE COMMAND ${KLOCK_PYTHON} package/check.py)
 set_tests_properties(package.debian PROPERTIES FIXTURES_SETUP release)
 
 # With each other server that tests/fetch-servers has got: what goes over one server, and what asks it about itself. With the
@@ -133,7 +140,7 @@ file(GLOB servers CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/servers/*/redis-
 foreach(server IN LISTS servers)
   get_filename_component(name ${server} DIRECTORY)
   get_filename_component(name ${name} NAME)
-  set(there DEEP COST 60 ENVIRONMENT KLOCK_TEST_SERVER=${server})
+  set(there DEEP COST 60 LABELS redis_versions ENVIRONMENT KLOCK_TEST_SERVER=${server})
   set(stores Redis)
   if(name STREQUAL redis-6.2 OR name STREQUAL valkey-9)
     list(APPEND stores Tls Sentinel Cluster Redlock)
@@ -159,7 +166,7 @@ endforeach()
 file(GLOB programs CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/servers/postgres-*/root/bin)
 foreach(bin IN LISTS programs)
   string(REGEX REPLACE ".*/(postgres-[^/]*)/root/bin" "\\1" name ${bin})
-  set(there DEEP COST 30 ENVIRONMENT KLOCK_TEST_POSTGRES=${bin})
+  set(there DEEP COST 30 LABELS postgres_versions ENVIRONMENT KLOCK_TEST_POSTGRES=${bin})
   klock_test(unit.${name} ${there} COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=PostgresConnection.*)
   klock_e2e_test(${name} ${there} PYTEST e2e/postgres_store/test_postgres_versions.py)
 endforeach()
@@ -169,7 +176,8 @@ file(GLOB hiredis_1 CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/tools/hiredis-
 if(hiredis_1)
   set(subjects schema/foreign schema/keys schema/record wire/protocol wire/reply)
   list(TRANSFORM subjects REPLACE ".+" "${PROJECT_SOURCE_DIR}/src/store/redis/\\0.cpp")
-  add_executable(klock_hiredis_1 unit/store/redis/reply_test.cpp ${subjects})
+  add_executable(klock_hiredis_1 EXCLUDE_FROM_ALL unit/store/redis/reply_test.cpp ${subjects})
+  add_dependencies(klock_deep klock_hiredis_1)
   target_include_directories(klock_hiredis_1 SYSTEM BEFORE PRIVATE ${PROJECT_SOURCE_DIR}/build/tools/hiredis-1/root/usr/include)
   target_link_libraries(klock_hiredis_1 PRIVATE ${hiredis_1} klock_lease klock_net GTest::gtest_main)
   klock_test(unit.hiredis-1 DEEP COMMAND klock_hiredis_1 --gtest_brief=1 --gtest_filter=RedisReply.*)

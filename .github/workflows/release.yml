@@ -11,6 +11,8 @@ permissions:
 jobs:
   tests:
     uses: ./.github/workflows/tests.yml
+    with:
+      deep: true
 
   packages:
     strategy:

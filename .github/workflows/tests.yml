@@ -5,7 +5,13 @@ on:
   push:
     branches: ["**"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
   workflow_call:
+    inputs:
+      deep:
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -13,7 +19,9 @@ permissions:
 jobs:
   tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
+    env:
+      DEEP: ${{ github.event_name == 'schedule' || inputs.deep == true }}
     container:
       image: debian:12
       # The tests make namespaces and mounts, and leave orphans that somebody has to wait for.
@@ -27,7 +35,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run
+      - if: env.DEEP != 'true'
+        run: .ci/run
+      - if: env.DEEP == 'true'
+        run: tests/run deep
 
   newcomer:
     strategy:

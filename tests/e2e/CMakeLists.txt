@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-# Each file has one test of ctest's for its quick cases, e2e.test_SUBJECT, and one for the others, e2e.deep_SUBJECT.
+# Each file has one test of ctest's for its quick cases, e2e.test_SUBJECT, and one for the others, e2e.deep_SUBJECT. A file of
+# the ci_folders has e2e.ci_SUBJECT in place of the former. Each test has its folder as a label.
 
 # klock_e2e_test(NAME [what klock_test() takes] PYTEST ARGUMENT...)
 function(klock_e2e_test name)
@@ -39,8 +40,11 @@ if(KLOCK_SANITIZE)
   return()
 endif()
 
-file(STRINGS pytest.ini deep_folders REGEX "^deep_folders = ")
-separate_arguments(deep_folders)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS pytest.ini)
+foreach(folders ci_folders deep_folders)
+  file(STRINGS pytest.ini ${folders} REGEX "^${folders} = ")
+  separate_arguments(${folders})
+endforeach()
 # These take longest. If one of them started late, it would finish alone.
 set(long_subjects cluster every_store failover_advice flock_hidden_locks flock_stops keeper_guard latest long_outage one_of
                   postgres_failures postgres_neighbours redlock script_steps sentinel)
@@ -55,20 +59,34 @@ foreach(subject IN LISTS all_subjects)
   set(path ${path_of_${subject}})
   get_filename_component(folder ${path} DIRECTORY)
   file(STRINGS ${path} has_deep_mark REGEX "^pytestmark = .*pytest.mark.(deep|heavy)")
+  set(common COST ${cost} LABELS ${folder})
   # tests/run does not even load a file that is deep as a whole, as the modules that it imports may be missing.
   if(folder IN_LIST deep_folders OR has_deep_mark)
-    klock_e2e_test(deep_${subject} DEEP COST ${cost} PYTEST -m "not heavy" ${path})
+    klock_e2e_test(deep_${subject} DEEP ${common} PYTEST -m "not heavy" ${path})
+  elseif(folder IN_LIST ci_folders)
+    klock_e2e_test(ci_${subject} CI ${common} PYTEST -m ci ${path})
+    klock_e2e_test(deep_${subject} DEEP ${common} PYTEST -m "not heavy and not ci" ${path})
   else()
-    klock_e2e_test(test_${subject} COST ${cost} PYTEST -m "not heavy and not deep" ${path})
-    klock_e2e_test(deep_${subject} DEEP COST ${cost} PYTEST -m "not heavy and deep" ${path})
+    klock_e2e_test(test_${subject} ${common} PYTEST -m "not heavy and not deep" ${path})
+    klock_e2e_test(deep_${subject} DEEP ${common} PYTEST -m "not heavy and deep" ${path})
   endif()
 endforeach()
 
 foreach(subject check_renew_release force_release_modes frozen_writers once stats_results)
-  klock_e2e_test(${subject}_on_postgres DEEP COST 50 ENVIRONMENT KLOCK_TEST_STORES=postgres
+  klock_e2e_test(${subject}_on_postgres DEEP COST 50 LABELS postgres_store ENVIRONMENT KLOCK_TEST_STORES=postgres
                  PYTEST -k "postgres and not heavy" "${path_of_${subject}}")
 endforeach()
-klock_e2e_test(upgrade DEEP COST 300 PYTEST all_stores/upgrade.py)
+
+# klock_upgrade_test(last|older LEVEL MARKS): the releases are built first, with no test beside the compiler.
+function(klock_upgrade_test which level marks)
+  klock_test(e2e.build_${which} ${level} ALONE COMMAND ${KLOCK_PYTHON} -m support.releases ${which})
+  klock_e2e_test(upgrade_${which} ${level} COST 300 LABELS upgrade PYTEST -m ${marks} all_stores/upgrade.py)
+  set_tests_properties(e2e.build_${which} PROPERTIES FIXTURES_SETUP ${which}_releases)
+  set_tests_properties(e2e.upgrade_${which} PROPERTIES FIXTURES_REQUIRED ${which}_releases)
+endfunction()
+klock_upgrade_test(last CI ci)
+klock_upgrade_test(older DEEP "not ci")
+
 # These start klock some 40,000 times, which the release does in half the time.
 klock_e2e_test(heavy DEEP ALONE ENVIRONMENT KLOCK=${PROJECT_SOURCE_DIR}/build/release/klock PYTEST -m heavy)
 set_tests_properties(e2e.heavy PROPERTIES FIXTURES_REQUIRED release)

@@ -9,9 +9,15 @@ target_link_options(klock_fault_job PRIVATE -static)  # it is started many thous
 add_library(klock_fault_clock MODULE clock.c)
 set_target_properties(klock_fault_clock PROPERTIES PREFIX "" C_STANDARD 11 COMPILE_OPTIONS "-O1;-Wall;-Wextra;-Werror")
 
+set(in_ci local direct postgres)
+
 # klock_fault_test(NAME KLOCK ARGUMENT...). Alone: what else runs would make it late, and being late excuses much.
 function(klock_fault_test name klock)
-  klock_test(fault.${name} DEEP ALONE COMMAND ${KLOCK_PYTHON} fault.py --seed 1 ${ARGN} --klock $<TARGET_FILE:${klock}>
+  set(level DEEP)
+  if(name IN_LIST in_ci)
+    set(level CI)
+  endif()
+  klock_test(fault.${name} ${level} ALONE COMMAND ${KLOCK_PYTHON} fault.py --seed 1 ${ARGN} --klock $<TARGET_FILE:${klock}>
              --job $<TARGET_FILE:klock_fault_job> --clock $<TARGET_FILE:klock_fault_clock>)
 endfunction()
 
@@ -33,8 +39,6 @@ klock_fault_test(postgres_scripts klock --store postgres --contenders scripts --
 klock_fault_test(postgres_pools klock --store postgres --contenders pools --holds 40 --limit 400)
 klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 30 --limit 400)
 
-add_custom_target(klock_bugs)  # the build preset deep has it
-
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.
 function(klock_fault_bug name source store)
@@ -44,7 +48,7 @@ function(klock_fault_bug name source store)
   add_custom_command(OUTPUT ${patched} DEPENDS ${original} ${patch}
                      COMMAND patch --quiet --output=${patched} ${original} ${patch})
   add_executable(klock_bug_${name} EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
-  add_dependencies(klock_bugs klock_bug_${name})
+  add_dependencies(klock_deep klock_bug_${name})
   target_precompile_headers(klock_bug_${name} REUSE_FROM klock_test_headers)
   target_link_libraries(klock_bug_${name} PRIVATE klock_cli GTest::gtest)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)

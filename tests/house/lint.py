@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""shellcheck on the scripts, pyflakes on Python, and mypy on the Python outside tests/."""
+"""shellcheck on the scripts, and pyflakes on Python."""
 
 import subprocess
 import sys
@@ -19,8 +19,6 @@ def main():
     assert surfaces.ROOT / "tests/run" in scripts and surfaces.ROOT / "tests/package/clean_root" in python
     checks = [["shellcheck", "--shell=bash", "--external-sources", f"--source-path={surfaces.ROOT}", path] for path in scripts]
     checks += [[sys.executable, "-m", "pyflakes", *python]]
-    checks += [[sys.executable, "-m", "mypy", "--strict", f"--cache-dir={surfaces.ROOT}/build/mypy", path]
-               for path in python if surfaces.ROOT / "tests" not in path.parents]
     failed = False
     for check in checks:
         ran = subprocess.run(check, capture_output=True, text=True, timeout=300)

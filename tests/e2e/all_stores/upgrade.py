@@ -11,17 +11,22 @@ from support import shells
 from support.flock import await_free, in_store, name_of, script_up
 from support.loops import Loops
 from support.proc import SLOW, alive, wait_until, wipe_out
-from support.records import pause, story
-from support.releases import FIRST_BUILD, V0_1, V0_2, released_klock
+from support.records import jobs, pause, story
+from support.releases import FIRST_BUILD, LAST, RELEASES, V0_1, V0_2, V0_3, released_klock
+from support.runner import SHORT_LEASE, let_go
 
-STORES = {FIRST_BUILD: ["local", "redis"], V0_1: ["local", "redis"], V0_2: ["local", "redis", "postgres"]}
+
+def since(release):
+    return RELEASES[RELEASES.index(release):]
 
 
 def beside(*releases):
-    return pytest.mark.parametrize("release, kind", [(release, kind) for release in releases for kind in STORES[release]])
+    cases = [pytest.param(release, kind, marks=pytest.mark.ci if release == LAST else ())
+             for release in releases for kind in ("local", "redis", "postgres") if kind != "postgres" or release in since(V0_2)]
+    return pytest.mark.parametrize("release, kind", cases)
 
 
-beside_each = beside(*STORES)
+beside_each = beside(*RELEASES)
 
 
 @pytest.fixture
@@ -143,7 +148,7 @@ def test_a_release_that_counts_no_results_keeps_them(store, old):
         assert (group["acquired"], group["expired"]) == (8, 1) and klock.run("log").out.count("expired") == 1
 
 
-@beside(V0_2)
+@beside(*since(V0_2))
 def test_both_count_results(both):
     for klock in both:
         assert klock.run("run", "n", "false").status == 1
@@ -165,7 +170,7 @@ def test_a_script_releases_with_another_version_than_its_keeper_has(both):
     assert (shells.finish(script), script.out.split()[2:], script.err) == (0, ["over"], "")
 
 
-@beside(V0_2)
+@beside(*since(V0_2))
 def test_a_trap_s_release_with_the_other_version_stops_the_step_first(both):
     one, other = both
     script = script_up(one, f"""eval "$(klock acquire --ttl 1h n)" || exit
@@ -184,7 +189,7 @@ def test_the_script_of_the_other_version_is_forced(both):
     assert script.wait() == 143 and other.is_free("n")
 
 
-@beside(V0_1, V0_2)
+@beside(*since(V0_1))
 def test_a_descriptor_is_unlocked_by_the_other_version(both):
     one, other = both
     script = script_up(one, f"exec 9>f; klock flock 9; echo up; read -r line; {other.path} flock -u 9; cat")
@@ -195,7 +200,7 @@ def test_a_descriptor_is_unlocked_by_the_other_version(both):
     assert (shells.finish(script), script.err) == (0, "")
 
 
-@beside_each
+@beside(FIRST_BUILD, V0_1, V0_2)
 def test_a_release_works_beside_records_and_pauses(store, old):
     assert store.run("run", "--expect", "1h", "n", "true").status == 0
     pause(store)
@@ -207,3 +212,53 @@ def test_a_release_works_beside_records_and_pauses(store, old):
     holder = store.hold("n")
     assert old.run("force-release", "--yes", "n").status == 0 and holder.wait() == 79
     assert story(store) == ["failed", "exit 0", "forced"]
+
+
+@beside(*since(V0_3))
+def test_both_add_to_one_record_of_a_job_and_read_the_same(both):
+    one, other = both
+    assert one.run("run", "--expect", "1h", "m", "true").status == 0
+    assert other.run("run", "m", "-c", "exit 3").status == 3
+    holder = one.hold("m")
+    wait_until(lambda: story(other, "m")[0] == "running", what="the start is recorded")
+    assert other.run("force-release", "--yes", "m").status == 0 and holder.wait() == 79
+    assert story(other, "m") == ["failed", "exit 0", "exit 3", "forced"] and jobs(other)["m"]["expect_ms"] == 3600000
+    assert jobs(one) == jobs(other) and other.run("jobs", "--check").status == 0
+    assert one.run("run", "--expect", "1ms", "m", "false").status == 1
+    assert other.run("jobs", "--check").out.startswith("m: late")
+    assert other.run("jobs", "--forget", "m").status == 0 and list(jobs(one)) == ["n"]
+
+
+@beside(*since(V0_3))
+def test_a_dead_run_of_the_other_version_is_a_failure(both):
+    one, other = both
+    holder = one.hold("m", *SHORT_LEASE)
+    wait_until(lambda: "m" in jobs(other), what="the start is recorded")
+    wipe_out(holder)
+    wait_until(lambda: story(other, "m") == ["failed", "expired"], timeout=10, what="the lease has ended")
+    assert other.run("run", "m", "true").status == 0 and story(one, "m") == ["ok", "expired", "exit 0"]
+
+
+@beside(*since(V0_3))
+def test_a_record_that_the_other_version_has_tidied_keeps_its_expectation_and_last_success(both):
+    one, other = both
+    assert one.run("run", "--expect", "1h", "n", "true").status == 0
+    before = jobs(one)["n"]
+    for status in range(1, 41):
+        assert other.run("run", "n", "-c", f"exit {status}").status == status
+    assert story(one) == ["failed", *(f"exit {status}" for status in range(31, 41))]
+    assert {**jobs(one)["n"], "state": "ok", "runs": before["runs"]} == before
+
+
+@beside(*since(V0_3))
+def test_a_pause_of_the_other_version_is_obeyed_shown_and_ended(both):
+    one, other = both
+    holder = one.hold("n")
+    (waiter,) = other.queue("n", 1, "echo", "ran")
+    pause(one)
+    let_go(holder)
+    for refused in waiter, other.start("run", "n", "echo", "ran"):
+        assert (refused.wait(), refused.out) == (75, "") and "wrong prices" in refused.err
+    assert story(other)[0] == "paused" and jobs(other)["n"]["paused"] == jobs(one)["n"]["paused"]
+    assert other.run("resume", "n").status == 0 and one.run("resume", "n").status == 1
+    assert one.run("run", "-n", "n", "true").status == 0

@@ -1,10 +1,14 @@
 # SPDX-License-Identifier: MIT
-"""Earlier versions of klock, built from the repository's history and kept below build/released."""
+"""Earlier versions of klock, built from the repository's history and kept below build/released.
+
+usage: python3 -m support.releases last|older   builds them in advance"""
 import pathlib
 import subprocess
+import sys
 
 TOP = pathlib.Path(__file__).parents[3]
-FIRST_BUILD, V0_1, V0_2 = "2e3c62f", "b41306d", "dd7707cd"
+FIRST_BUILD, V0_1, V0_2, V0_3 = RELEASES = "2e3c62f", "b41306d", "dd7707cd", "422a4b41"
+*OLDER, LAST = RELEASES
 
 # Only the compiler's time counts: it does not optimise, warn, or collect its garbage.
 OPTIONS = ["-GNinja", "-DBUILD_TESTING=OFF", "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0",
@@ -39,6 +43,10 @@ def released_klock(commit):
         with open(tree / "src/CMakeLists.txt", "a", encoding="utf8") as rules:
             rules.write(MORE_RULES.get(commit, ""))
         subprocess.run(["cmake", "-B", "build", *OPTIONS], cwd=tree, check=True)
-        # The tests that run meanwhile have deadlines.
-        subprocess.run(["nice", "-n", "5", "cmake", "--build", "build", "--target", "klock"], cwd=tree, check=True)
+        subprocess.run(["cmake", "--build", "build", "--target", "klock"], cwd=tree, check=True)
     return str(program)
+
+
+if __name__ == "__main__":
+    for release in {"last": [LAST], "older": OLDER}[sys.argv[1]]:
+        released_klock(release)

@@ -115,7 +115,9 @@ Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Inte
   if (begun_ && *begun_ != how) client_.drop_begun();
   begun_.reset();
   poll_at_ = k_never;
+  needs_cancel_ = true;
   for (;;) {
+    const bool is_first = std::exchange(is_first_attempt_, false);
     const bool could_listen = client_.can_listen();
     Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
     if (!answer) {
@@ -128,6 +130,8 @@ Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Inte
       return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
     }
     if (answer->text_at(0) == "probe" && !std::exchange(always_probes_, true)) continue;
+    if (answer->text_at(0) == "completed" || answer->text_at(0) == "paused")
+      needs_cancel_ = !is_first || client_.sent_again();
     KLOCK_TRY(attempt, parse_attempt(*answer, how));
     if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
       if (auto enough = check_replicas(deadline, interrupt); !enough)
@@ -196,6 +200,7 @@ Lease ScriptSession::joined(const Reply& answer) {
 }
 
 Busy ScriptSession::busy(const Reply& answer, std::string_view how) {
+  holding_ = false;
   const std::int64_t pttl = answer.number_at(3);
   Occupant holder = parse_occupant(keys_.key, answer.at(4), pttl);
   Busy result;
@@ -449,7 +454,7 @@ Status ScriptSession::set_command_started(bool started) {
 }
 
 void ScriptSession::cancel(const WaitEnd& end, Instant deadline) {
-  try_release({end.kind, end.reason}, deadline);
+  if (needs_cancel_) try_release({end.kind, end.reason}, deadline);
 }
 
 // Tries the release once, and ignores the outcome. release.lua also takes a waiter out of the queue.

@@ -105,6 +105,8 @@ class ScriptSession final : public Hold {
   bool tried_ = false;    // this session has tried to take the lock; see whose()
   bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;
+  bool is_first_attempt_ = true;
+  bool needs_cancel_ = true;       // the server may have a place, a grant or a hold of ours
   bool is_loss_unlogged_ = false;  // the last release has found no trace of the hold
   bool release_sent_ = false;
   Instant poll_at_ = k_never;  // when a "next" message from the server has told us to poll

@@ -198,8 +198,8 @@ Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string&
 
 Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   if (auto error = refusal()) return Unexpected(*std::move(error));
-  tried_ = true;
-  for (;;) {
+  needs_cancel_ = true;
+  for (bool is_first = !std::exchange(tried_, true);; is_first = false) {
     std::string fence;
     auto done = read_and_write(
         [&](const Seen& seen) {
@@ -221,6 +221,8 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
+    if (done->answers.empty() && (seen.marker || seen.pause))
+      needs_cancel_ = !is_first || client_.sent_again() || is_mine(seen);
     if (done->answers.empty()) return not_taken(seen, enqueue, deadline, interrupt);
     // Check that the first write has worked: before Redis 6.0.9, WATCH does not notice that a key has
     // expired.
@@ -528,7 +530,7 @@ Status TransactionSession::set_command_started(bool started) {
 
 void TransactionSession::cancel(const WaitEnd& end, Instant deadline) {
   end_ = {end.kind, end.reason};
-  try_release(deadline);
+  if (needs_cancel_) try_release(deadline);
 }
 
 // Tries the release once, and ignores the outcome.

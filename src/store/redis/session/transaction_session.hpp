@@ -120,7 +120,8 @@ class TransactionSession final : public Hold {
   bool lost_ = false;          // the hold is lost, so a release must not restore it
   bool release_sent_ = false;  // a release was sent, and no answer has come
   bool was_restored_by_release_ = false;
-  std::string fence_;  // of our hold
+  bool needs_cancel_ = true;  // the server may have a hold of ours, or a wait to end in the log
+  std::string fence_;         // of our hold
   // The token of a hold or grant from before ours, which is back because the server has loaded old data.
   std::string older_;
   Client client_;

@@ -132,14 +132,17 @@ class Flock {
   void await_store(const std::string& name) const {
     const Instant limit = request_.wait ? begun_ + *request_.wait : k_never;
     const LockName lock{name, context_.settings.prefix.value + name};
-    for (Backoff pauses(k_time_to_yield, std::chrono::seconds(1)); BootClock::now() < limit;
-         sleep_until(std::min(limit, BootClock::now() + pauses.next()), {})) {
+    const KeptConnection connection(*context_.store);
+    for (Backoff pauses(k_time_to_yield, std::chrono::seconds(1)); BootClock::now() < limit;) {
       const auto state = context_.store->inspect(lock, store_deadline(context_.settings), {});
-      // An outage does not end a pause. A user who may not inspect has to ask by an attempt.
-      if (!state && is_transient(state.error().kind)) continue;
-      if (!state) sleep_until(std::min(limit, BootClock::now() + context_.settings.store_timeout.value), {});
-      if (!state || (state->pause ? !ready_ || request_.wait : state->occupancy != Occupancy::cooldown))
+      if (state && (state->pause ? !ready_ || request_.wait : state->occupancy != Occupancy::cooldown))
         return;
+      // An outage does not end a pause. A user who may not inspect has to ask by an attempt.
+      const bool is_refused = !state && !is_transient(state.error().kind);
+      const Instant again = is_refused ? store_deadline(context_.settings) : BootClock::now() + pauses.next();
+      const Instant earliest = connection.rest(store_deadline(context_.settings), {});
+      sleep_until(std::min(limit, std::max(again, earliest)), {});
+      if (is_refused) return;
     }
   }
 

@@ -30,11 +30,16 @@ class ForcedRelease {
 
   // Asks all holders first and then waits, so that -w limits the total time.
   Result<int> run() {
+    std::optional<KeptConnection> connection(store_);
     KLOCK_CHECK(find_holders());
     if (holders_.empty()) return worst_;
-    if (!request_.yes && !confirmed()) {
-      no("nothing was done", {});
-      return worst_;
+    if (!request_.yes) {
+      connection.reset();
+      if (!confirmed()) {
+        no("nothing was done", {});
+        return worst_;
+      }
+      connection.emplace(store_);
     }
     KLOCK_TRY(asked, evict());
     const auto tell_of = [this](const Holder& holder, const std::string& what, const std::string& hint) {

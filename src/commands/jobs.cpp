@@ -18,6 +18,7 @@ namespace klock {
 namespace {
 
 Result<int> forget_job(const Context& context, const std::string& name) {
+  const KeptConnection connection(*context.store);
   KLOCK_TRY(job, job_named(context, name, {}));
   KLOCK_TRY(was_there,
             context.store->facets().jobs->forget_job(job.lock.name, store_deadline(context.settings)));

@@ -18,6 +18,7 @@ namespace {
 constexpr std::size_t k_longest_shown = 800;
 
 Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
+  const KeptConnection connection(*context.store);
   KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
   if (const auto of_files = file_pattern_for(pattern)) {
     KLOCK_TRY(files, context.store->list(*of_files, store_deadline(context.settings), {}));

@@ -28,6 +28,8 @@ class Log {
   Log(const LogRequest& request, const Context& context) : request_(request), context_(context) {}
 
   Status show() {
+    std::optional<KeptConnection> connection;
+    if (request_.follow) connection.emplace(*context_.store);
     std::int64_t now = wall_ms();
     query_.since_wall_ms = request_.since_ms;
     query_.find_expired = true;
@@ -44,7 +46,8 @@ class Log {
     KLOCK_CHECK(print(events));
     context_.settings_list.show();
     while (request_.follow && (now <= request_.until_ms || away_)) {
-      sleep_until(BootClock::now() + k_follow_pause, {});
+      const Instant earliest = connection->rest(store_deadline(context_.settings), {});
+      sleep_until(std::max(earliest, BootClock::now() + k_follow_pause), {});
       now = wall_ms();
       KLOCK_CHECK(follow());
     }

@@ -49,6 +49,7 @@ Result<int> act(const OnceRequest& request, const Context& context) {
 int once(const OnceRequest& request) {
   const auto context = open_context(request.flags, "once");
   if (!context) return report_failure(request.flags, request.name, context.error());
+  const KeptConnection connection(*context->store);
   const auto status = act(request, *context);
   return status ? *status
                 : report_failure(context->say, request.name, context->store->describe(), status.error());

@@ -63,6 +63,7 @@ Result<int> resume_lock(const PauseRequest& request, const Context& context, con
 int change_pause(const PauseRequest& request, const char* subcommand, decltype(pause_lock)* change) {
   const auto context = open_context(request.flags, subcommand);
   if (!context) return report_failure(request.flags, request.name, context.error());
+  const KeptConnection connection(*context->store);
   const auto status = job_named(*context, request.name, request.key).and_then([&](const NamedJob& job) {
     return change(request, *context, job);
   });

@@ -70,6 +70,7 @@ int stats(const StatsRequest& request) {
   const auto context = open_context(request.flags, "stats");
   if (!context) return report_failure(request.flags, {}, context.error());
   const std::string store = context->store->describe();
+  const KeptConnection connection(*context->store);
   allow_stale_reads(*context, {});
   auto groups = context->store->history().statistics(store_deadline(context->settings), {});
   if (!groups) return report_failure(context->say, {}, store, groups.error());

@@ -82,6 +82,7 @@ int status(const StatusRequest& request) {
   const std::string subject = request.names.size() == 1 ? request.names[0] : "status";
   const auto context = open_context(request.flags, "status");
   if (!context) return report_failure(request.flags, subject, context.error());
+  const KeptConnection connection(*context->store);
   allow_stale_reads(*context, subject);
   std::optional<std::vector<LockState>> listed;
   const auto states = inspect_locks(*context, request, listed);

@@ -36,6 +36,7 @@ class FreedomWatch {
         progress_(context.say, name, context.store->describe(), begun_) {}
 
   Result<ExitResult> run() {
+    const KeptConnection connection(*context_.store);
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
       if (state && state->occupancy == Occupancy::free) {
@@ -63,8 +64,7 @@ class FreedomWatch {
         return ExitResult{status};
       }
       const Interrupt interrupt{signals_.fd()};
-      const Instant earliest =
-          context_.store->rest(policy_.request_deadline(k_least_contact_time), interrupt);
+      const Instant earliest = connection.rest(policy_.request_deadline(k_least_contact_time), interrupt);
       if (!sleep_until(std::min(std::max(again, earliest), policy_.limit), interrupt))
         return report_interruption(context_, name_, signals_);
     }

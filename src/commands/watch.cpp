@@ -48,7 +48,7 @@ class Watch {
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return Unexpected(std::move(states).error());
     picture_ = picture_of(*std::move(states), context_, stale_read_);
-    next_poll_ = BootClock::now() + request_.interval;
+    schedule_poll({signals_.fd()});
     KLOCK_CHECK(listen());
     for (;;) {
       if (const int signal = signal_to_end()) return interruption(signal);
@@ -142,12 +142,19 @@ class Watch {
       if (picture_.failed_wall_ms == 0) picture_.failed_wall_ms = wall_ms();
       picture_.failure = states.error().what;
     }
-    next_poll_ = BootClock::now() + request_.interval;
+    schedule_poll(interrupt);
     return {};
+  }
+
+  // The user's interval applies even if each poll needs a login.
+  void schedule_poll(Interrupt interrupt) {
+    connection_.rest(store_deadline(context_.settings), interrupt);
+    next_poll_ = BootClock::now() + request_.interval;
   }
 
   const WatchRequest& request_;
   const Context& context_;
+  const KeptConnection connection_{*context_.store};
   SignalReader& signals_;
   std::optional<Suspension> suspension_;
   InterruptSet signals_only_;

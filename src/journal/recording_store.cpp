@@ -30,7 +30,6 @@ class RecordingStore final : public LockStore, History {
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
     inner().allow_stale_reads(on_stale_read);
   }
-  Instant rest(Instant deadline, Interrupt interrupt) override { return inner().rest(deadline, interrupt); }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
     return inner().inspect(lock, deadline, interrupt);
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
-// history, the jobs, and the checks of `klock doctor`. LockStore hands them out. Every call returns by its
-// deadline.
+// history, the jobs, the checks of `klock doctor`, and the reuse of connections. LockStore hands them out.
+// Every call returns by its deadline.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -75,7 +75,7 @@ class JobStore {
   virtual ~JobStore() = default;
 
   // Reads the record of the job `name`, or all records of the prefix if `name` is empty.
-  virtual Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) = 0;
+  virtual Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) = 0;
   // Appends job_line() of events that the store has not logged.
   virtual Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) = 0;
   // False: there was no such record.
@@ -98,7 +98,22 @@ class Diagnostics {
 
   // Checks that the store would let this user write the hold of `claim`, if the lock were free. Changes and
   // creates nothing. Errors: those of an attempt.
-  virtual Status check_access(const Claim& claim, Instant deadline) = 0;
+  virtual Status check_access(const Claim& claim, Instant deadline, Interrupt interrupt) = 0;
+};
+
+// What a store with a server implements for KeptConnection, which has the contracts.
+class Connections {
+ public:
+  virtual ~Connections() = default;
+
+  virtual bool is_kept() const = 0;
+  virtual void set_kept(bool is_kept) = 0;  // false closes what no waiter needs
+  // By default each poll logs in anew, as the server's name may lead elsewhere after a failover.
+  virtual Instant rest(Instant /*deadline*/, Interrupt /*interrupt*/) {
+    set_kept(false);
+    set_kept(true);
+    return {};
+  }
 };
 
 // Each pointer lives as long as its store. nullptr: the store lacks that facet.
@@ -108,6 +123,7 @@ struct Facets {
   Diagnostics* diagnostics = nullptr;
   NewestStore* newest = nullptr;
   JobStore* jobs = nullptr;  // every store with a URL has it
+  Connections* connections = nullptr;
 };
 
 }  // namespace klock

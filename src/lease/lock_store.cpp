@@ -14,7 +14,7 @@ class EmptyFacets final : public History, public Diagnostics {
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     return std::vector<Finding>{};
   }
-  Status check_access(const Claim&, Instant) override { return {}; }
+  Status check_access(const Claim&, Instant, Interrupt) override { return {}; }
 };
 
 EmptyFacets& empty_facets() {

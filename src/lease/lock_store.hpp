@@ -73,7 +73,7 @@ enum class QueueDetail { full, brief };
 inline constexpr std::size_t k_brief_queue = 16;
 
 // One thread at a time may use a store. Its acquisitions and holds are independent of each other, and may
-// outlive it.
+// outlive it. A call leaves no connection open; see KeptConnection.
 class LockStore {
  public:
   explicit LockStore(const Capabilities& capabilities) : capabilities_(capabilities) {}
@@ -106,10 +106,6 @@ class LockStore {
   virtual Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                       Interrupt interrupt);
 
-  // For a caller that waits by calling inspect() again and again; call it before each pause. A store that is
-  // short of connections gives up ours. Returns the time before which the next poll should not come.
-  virtual Instant rest(Instant /*deadline*/, Interrupt /*interrupt*/) { return {}; }
-
   // Every lock of this store (of this prefix) that is held, cooling down or waited for and whose name matches
   // the shell pattern (fnmatch(3); empty: all), sorted by name. Cost grows with the locks, not with the
   // database.
@@ -123,9 +119,9 @@ class LockStore {
   virtual std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                                     std::span<const Holder> holders) = 0;
 
-  // A store overrides facets(); callers use the other three functions, and Facets::newest. If the store lacks
-  // the facet, history() and diagnostics() return a stand-in that gives empty answers, and markers() fails
-  // (usage).
+  // A store overrides facets(); callers use the other three functions, or the other members of Facets. If the
+  // store lacks the facet, history() and diagnostics() return a stand-in that gives empty answers, and
+  // markers() fails (usage).
   virtual Facets facets() { return {}; }
   Result<MarkerStore*> markers();
   History& history();
@@ -133,6 +129,36 @@ class LockStore {
 
  private:
   const Capabilities capabilities_;
+};
+
+// Lets several calls of a store share one login. Without a KeptConnection, each call closes its connection.
+// So code that asks the store and then waits for something takes no connection from the server, and never
+// returns to a connection that a firewall has dropped meanwhile.
+//
+// While this object lives, the store keeps one connection to each server. The owner must call rest() before
+// any wait that may be long, and must not fork. These objects may be nested. They belong to the thread that
+// uses the store.
+class KeptConnection {
+ public:
+  explicit KeptConnection(LockStore& store)
+      : connections_(store.facets().connections), is_outermost_(connections_ && !connections_->is_kept()) {
+    if (is_outermost_) connections_->set_kept(true);
+  }
+  ~KeptConnection() {
+    if (is_outermost_) connections_->set_kept(false);
+  }
+  KeptConnection(const KeptConnection&) = delete;
+  KeptConnection& operator=(const KeptConnection&) = delete;
+
+  // Call it between two polls. It closes the connection, unless the store's budget has room for it. Blocks
+  // for one request, until `deadline` at most. Returns the time before which the next poll should not come.
+  Instant rest(Instant deadline, Interrupt interrupt) const {
+    return connections_ ? connections_->rest(deadline, interrupt) : Instant();
+  }
+
+ private:
+  Connections* const connections_;
+  const bool is_outermost_;
 };
 
 // LockStore::evict() for a store that ends one hold at a time. `evict_one` gets the holder and its deadline.

@@ -1,19 +1,22 @@
 # SPDX-License-Identifier: MIT
 """What klock costs an application's PostgreSQL: logins, connections, and rows of pg_stat_statements."""
+import fcntl
 import statistics
-import subprocess
 import time
 
 from postgres import Postgres
 
 SETTINGS = {"max_connections": 100, "log_connections": "on", "shared_preload_libraries": "pg_stat_statements"}
 KEPT = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'klock' AND now() - backend_start > '1s'"
-WAITERS = ["run n:0 true", "run --one-of 0-7 n true", "run --latest n:0 true", "wait n:0"]
+WAITERS = ["run n:0 true", "run --one-of 0-7 n true", "run --latest n:0 true", "wait n:0", "flock held true",
+           "flock -s elsewhere true", "flock 1"]
 
 
 def start(bench, url, line):
     subcommand, *words = line.split()
-    return bench.start(bench.klock, subcommand, "--url", url, "--store-timeout", "60", *words, stdout=subprocess.DEVNULL)
+    # Each process opens the file by itself, so that `flock 1` is like the line of a script.
+    with open(bench.directory / "paused", "ab") as output:
+        return bench.start(bench.klock, subcommand, "--url", url, "--store-timeout", "60", *words, stdout=output)
 
 
 def idle_waiters(bench, server, line, count):
@@ -42,10 +45,13 @@ def seconds(bench, url, line, count):
 
 
 def guest(bench, report):
-    with Postgres(SETTINGS) as server:
+    with Postgres(SETTINGS) as server, open(bench.directory / "held", "wb") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
         server.psql("CREATE EXTENSION pg_stat_statements")
         for item in range(8):
             start(bench, server.url, f"acquire -q --for 1h n:{item}").wait()
+        seconds(bench, server.url, f"acquire -q --for 1h flock:{bench.directory.resolve()}/elsewhere", 1)
+        seconds(bench, server.url, "pause -q --for 1h ./paused", 1)
         rows = []
         for line, count in [(WAITERS[1], 1), *((line, 100) for line in WAITERS)]:
             kept, rate = idle_waiters(bench, server, line, count)

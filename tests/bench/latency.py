@@ -5,12 +5,14 @@ import pathlib
 import queue
 import socket
 import statistics
+import subprocess
 import threading
 import time
 from collections.abc import Iterator
 
 from queues import new_log, read_log, section
 from report import Report
+from setups import tls_server
 from support.clusters import Cluster
 from support.independent import Independent
 from support.proc import wait_until
@@ -103,7 +105,30 @@ def before_and_after(bench: Bench, url: str, name: str) -> tuple[float, float]:
     return (began - start) / 1e6, (end - ended) / 1e6
 
 
+def status_round_trips(bench: Bench, report: Report) -> None:
+    with contextlib.ExitStack() as stack:
+        network = Network(stack)
+        server, _ = stack.enter_context(tls_server(bench))
+        server.client().config_set("requirepass", "secret")
+        env = {**bench.env, "KLOCK_URL": f"rediss://:secret@127.0.0.1:{network.distant(server.tls_port)}"}
+
+        def milliseconds(line: str, round_trip_ms: int, status: int = 1) -> float:
+            network.round_trip, start = round_trip_ms / 1e3, time.monotonic()
+            done = subprocess.run([bench.klock, *line.split()], env=env, cwd=bench.directory, stdout=subprocess.DEVNULL)
+            assert done.returncode == status
+            return (time.monotonic() - start) * 1e3
+
+        for name in "abcde":
+            milliseconds(f"run {name} true", 0, status=0)
+        rows = []
+        for line in "status a", "status a b c d e":
+            more = statistics.median(milliseconds(line, 100 + NEAR_MS) - milliseconds(line, NEAR_MS) for _ in range(3))
+            rows.append([line, str(round(more / 100))])
+    report.add("latency-status", "status of free jobs, on Redis with TLS and a password", ["line", "round trips"], rows)
+
+
 def latency(bench: Bench, report: Report) -> None:
+    status_round_trips(bench, report)
     runs, rows = 3 if bench.quick else 15, []
     with distant_stores(bench) as (network, urls):
         for store, url in urls.items():

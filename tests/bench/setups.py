@@ -4,6 +4,7 @@ import contextlib
 import pathlib
 import ssl
 import subprocess
+import tempfile
 from collections.abc import Iterator
 
 from postgres import Postgres
@@ -21,7 +22,7 @@ def name_of_loopback() -> str | None:
 @contextlib.contextmanager
 def tls_server(bench: Bench) -> Iterator[tuple[RedisServer, str]]:
     """A server with TLS, and the file of its authority. Meanwhile the system's authorities include that authority."""
-    place = bench.directory / "tls"
+    place = pathlib.Path(tempfile.mkdtemp(dir=bench.directory)) / "tls"
     authority = Authority(place)
     authority.sign("server")
     bundle = place / "system.pem"

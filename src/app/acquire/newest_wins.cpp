@@ -51,6 +51,7 @@ class NewestWins::Waiter final : public Acquisition {
       : run_(run), claim_(std::move(claim)), inner_(run.context_.store->acquire(claim_)) {}
 
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    const KeptConnection connection(*run_.context_.store);
     auto outcome = attempt_if_newest(enqueue, deadline, interrupt);
     if (!outcome && is_raised(interrupt)) return Interrupted{};
     return outcome;

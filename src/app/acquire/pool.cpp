@@ -62,6 +62,7 @@ class Pool::Waiter final : public Acquisition {
   Waiter(Pool& pool, LockStore& store, Claim claim) : pool_(pool), store_(store), claim_(std::move(claim)) {}
 
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    const KeptConnection connection(store_);
     request_time_ = deadline - BootClock::now();
     interrupt_ = interrupt;
     if (is_offline()) make_places_due();  // one login serves them all

@@ -34,14 +34,17 @@ class LegacyLockWatch final : public Acquisition {
   LegacyLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
 
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    if (!connection_) connection_.emplace(store_);
     auto seen = inspect_legacy_lock(deadline, interrupt);
     if (!seen && seen.error().kind == ErrorKind::refused) seen = try_out(deadline, interrupt);
     if (is_raised(interrupt)) return Interrupted{};
     // If the store refuses us the legacy lock, an older klock of this user cannot hold that lock either.
     if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
     if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
-      busy->retry_at = std::max(BootClock::now() + pauses_.next(), store_.rest(deadline, interrupt));
+      busy->retry_at = std::max(BootClock::now() + pauses_.next(), connection_->rest(deadline, interrupt));
       busy->full = enqueue && claim_.max_waiters && busy->ahead >= *claim_.max_waiters;
+    } else {
+      connection_.reset();
     }
     return seen;
   }
@@ -100,6 +103,7 @@ class LegacyLockWatch final : public Acquisition {
 
   LockStore& store_;
   Claim& claim_;
+  std::optional<KeptConnection> connection_;  // lasts while the store answers that the lock is busy
   Backoff pauses_{Milliseconds(50), Milliseconds(1000)};
 };
 

@@ -89,6 +89,7 @@ int show_dry_run(const RunRequest& request, const Context& context, bool is_for_
   DryRunReport report = describe_plan(request, context, *plan);
   int status = forecast_start(request.name, context, *plan, report);
   if (status == k_exit_ok) {
+    const KeptConnection connection(*context.store);
     const auto forecast = forecaster(*plan, report);
     report.forecast = forecast ? with_conditions(*forecast, request)
                                : Forecast{Forecast::Action::fail, forecast.error().what};

@@ -33,7 +33,7 @@ Result<std::optional<Marker>> read_mark(const Context& context, const Claim& cla
 Status check_planned_access(const Context& context, const Plan& plan) {
   for (Claim claim : plan.claims) {
     if (plan.pool) claim.lock = plan.pool->items().front();
-    KLOCK_CHECK(context.store->diagnostics().check_access(claim, store_deadline(context.settings)));
+    KLOCK_CHECK(context.store->diagnostics().check_access(claim, store_deadline(context.settings), {}));
   }
   return {};
 }

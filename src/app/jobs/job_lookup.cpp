@@ -25,7 +25,7 @@ LockName lock_of_job(const Context& context, const std::string& name, const JobR
 }
 
 Result<StoredJobs> stored_jobs(const Context& context, const std::string& name) {
-  return context.store->facets().jobs->read_jobs(name, store_deadline(context.settings));
+  return context.store->facets().jobs->read_jobs(name, store_deadline(context.settings), {});
 }
 
 using JobRecords = std::map<std::string, JobRecord>;
@@ -71,6 +71,7 @@ std::set<std::string> runs_without_hold(const JobRecords& records,
 // reading of the record still lacks its end.
 Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::string& only,
                                           const std::function<bool(const std::string&)>& is_wanted) {
+  const KeptConnection connection(*context.store);
   std::int64_t now_ms = 0;
   JobRecords records;
   const auto read = [&]() -> Status {

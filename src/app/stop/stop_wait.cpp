@@ -76,7 +76,10 @@ class StopWait {
       if (!state && (is_late || !is_transient(state.error().kind))) return Unexpected(state.error());
       if (state) update(*state, sent);
       if (is_late || are_all_over()) break;
-      sleep_until(std::min(limit, BootClock::now() + pauses.next()), {});
+      // Most stops are over at once, and must not have to log in to a full server again.
+      const bool is_long = BootClock::now() - begun_ >= k_silent_stop_wait;
+      const Instant earliest = is_long ? connection_.rest(store_deadline(settings_), {}) : Instant();
+      sleep_until(std::min(limit, std::max(earliest, BootClock::now() + pauses.next())), {});
     }
     return {};
   }
@@ -212,6 +215,7 @@ class StopWait {
 
   const StopContext& stop_;
   LockStore& store_;
+  const KeptConnection connection_{store_};
   const Settings& settings_;
   const Instant begun_ = BootClock::now();
   std::int64_t asked_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock

@@ -93,7 +93,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
       findings.push_back(examine_cross_user_directory(directory_->cross_user()));
     return findings;
   }
-  Status check_access(const Claim& claim, Instant) override {
+  Status check_access(const Claim& claim, Instant, Interrupt) override {
     return directory_->check_writable(claim.lock.key);
   }
   Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
@@ -117,7 +117,9 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     page.merge(unlogged);
     return page;
   }
-  Result<StoredJobs> read_jobs(const std::string& name, Instant) override { return jobs_.read(name); }
+  Result<StoredJobs> read_jobs(const std::string& name, Instant, Interrupt) override {
+    return jobs_.read(name);
+  }
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     KLOCK_CHECK(directory_->prepare());
     return jobs_.append(name, lines);

@@ -15,7 +15,10 @@ class PostgresAcquisition final : public Acquisition {
 
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
     backend_.join_connection();
-    return session_->attempt(enqueue, deadline, interrupt);
+    auto outcome = session_->attempt(enqueue, deadline, interrupt);
+    // Only an answer can show that the budget has room for this waiter.
+    if (!outcome) backend_.disconnect();
+    return outcome;
   }
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
     return session_->wait_for_change(until, interrupt);

@@ -26,7 +26,7 @@ bool has_expired_hold(const rules::Record& record) {
   return std::ranges::count(rules::sweep(record).events, EventKind::expired, &Event::kind) > 0;
 }
 
-class Store final : public LockStore, MarkerStore, NewestStore, History, JobStore {
+class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnostics, JobStore, Connections {
  public:
   Store(const PostgresUrl& url, const std::string& prefix, const std::function<void(const Error&)>& warn)
       : LockStore(k_capabilities),
@@ -53,7 +53,6 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, JobStor
   }
   Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                               Interrupt interrupt) override;
-  Instant rest(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
@@ -61,8 +60,17 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, JobStor
     return done(rules::evict_all(backend_, request, holders));
   }
   Facets facets() override {
-    return {.markers = this, .history = this, .diagnostics = &doctor_, .newest = this, .jobs = this};
+    return {.markers = this,
+            .history = this,
+            .diagnostics = this,
+            .newest = this,
+            .jobs = this,
+            .connections = this};
   }
+
+  bool is_kept() const override { return connection_->is_kept(); }
+  void set_kept(bool is_kept) override { connection_->set_kept(is_kept); }
+  Instant rest(Instant deadline, Interrupt interrupt) override;
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
@@ -82,14 +90,20 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, JobStor
     return done(raise_newest_text(database(), lock.key, text, {deadline, interrupt}));
   }
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override {
-    Status recorded = record_event(database(), prefix_, event, {deadline, interrupt});
-    connection_->close_if_unused();  // a job that runs without the store needs it no further
-    return recorded;
+    return done(record_event(database(), prefix_, event, {deadline, interrupt}));
   }
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
-  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override {
-    return done(read_job_rows(database(), prefix_, name, {deadline}));
+  Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override {
+    KLOCK_CHECK(target_);
+    return postgres::examine(*target_, ttl, deadline, interrupt);
+  }
+  Status check_access(const Claim&, Instant deadline, Interrupt interrupt) override {
+    KLOCK_CHECK(target_);
+    return done(postgres::check_access(*target_, database().connection(), deadline, interrupt));
+  }
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) override {
+    return done(read_job_rows(database(), prefix_, name, {deadline, interrupt}));
   }
   Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override {
     return done(append_job_row(database(), prefix_, name, lines, {deadline}));
@@ -110,16 +124,15 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, JobStor
     return std::make_unique<PostgresBackend>(
         shares ? connection_ : std::make_shared<SharedConnection>(target_), prefix_);
   }
-  // Ends a call. A process that holds a lock keeps no second connection for the other calls.
+  // Every request ends with this call.
   template <class Outcome>
   Outcome done(Outcome outcome) {
-    if (connection_->has_handed_over()) connection_->close_if_unused();
+    connection_->close_if_unused();
     return outcome;
   }
   Result<std::vector<Event>> expired_holds(Limits limits);
 
   const MadeTarget target_;
-  Doctor doctor_{target_};
   const std::string description_;
   const std::string prefix_;
   const std::shared_ptr<SharedConnection> connection_ = std::make_shared<SharedConnection>(target_);
@@ -131,7 +144,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, JobStor
 // The pause is up to twice as long by chance, or those that have started together would log in together.
 Instant Store::rest(Instant deadline, Interrupt interrupt) {
   if (!database().is_connected() || !backend_.is_crowded_for_observer({deadline, interrupt})) return {};
-  connection_->close_if_unused();
+  Connections::rest(deadline, interrupt);
   if (database().is_pooled()) return {};
   const Duration pause = offline_pauses_.next();
   return BootClock::now() + pause + Duration(random_below(static_cast<std::uint64_t>(pause.count())));
@@ -181,6 +194,7 @@ Result<std::vector<Event>> Store::expired_holds(Limits limits) {
 }
 
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
+  const KeptConnection connection(*this);
   KLOCK_TRY(page, done(read_events(database(), prefix_, query, {deadline, interrupt})));
   if (!query.find_expired) return page;
   KLOCK_TRY(expired, expired_holds({deadline, interrupt}));
@@ -193,6 +207,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
 
 // The summary is read first, so that a hold whose end is logged in between is not counted twice.
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
+  const KeptConnection connection(*this);
   KLOCK_TRY(counted, done(read_statistics(database(), prefix_, k_all_events, {deadline, interrupt})));
   KLOCK_TRY(expired, expired_holds({deadline, interrupt}));
   for (const Event& event : expired) counted.summary.add(event);

@@ -10,13 +10,21 @@ void SharedConnection::leave(User user) {
   close_if_unused();
 }
 
+bool SharedConnection::is_needed() const {
+  return std::ranges::any_of(users_, [](const auto& one) { return !one.second.is_resting; });
+}
+
 void SharedConnection::close_if_unused() {
-  if (users_.empty()) database_->disconnect();
+  if (!is_kept_ && !is_needed()) database_->disconnect();
+}
+
+void SharedConnection::set_kept(bool is_kept) {
+  is_kept_ = is_kept;
+  close_if_unused();
 }
 
 void SharedConnection::close_if_all_rest() {
-  if (!users_.empty() && std::ranges::all_of(users_, [](const auto& one) { return one.second.is_resting; }))
-    database_->disconnect();
+  if (!users_.empty() && !is_needed()) database_->disconnect();
 }
 
 Result<Wake> SharedConnection::wait(User user, Instant until, Interrupt interrupt) {
@@ -32,7 +40,6 @@ std::shared_ptr<SharedConnection> SharedConnection::hand_over(User user) {
   auto own = std::make_shared<SharedConnection>(target_);
   std::swap(own->database_, database_);
   users_.erase(user);
-  has_handed_over_ = true;
   return own;
 }
 

@@ -22,8 +22,12 @@ class SharedConnection {
   // A user joins before each look at its lock, and then needs the connection until it rests or leaves.
   void join(User user) { users_[user] = {}; }
   void rest(User user) { users_[user].is_resting = true; }
-  void leave(User user);  // the last one disconnects
+  void leave(User user);
+  // Disconnects, unless a user needs the connection, or it is kept for the store's own requests.
   void close_if_unused();
+  bool is_kept() const { return is_kept_; }
+  void set_kept(bool is_kept);
+  // Disconnects if there are users and all of them rest, even if the connection is kept.
   void close_if_all_rest();
 
   // A notification names no lock, so it wakes every user.
@@ -31,7 +35,6 @@ class SharedConnection {
 
   // Gives the session to a user that has got its lock, and goes on with a new one.
   std::shared_ptr<SharedConnection> hand_over(User user);
-  bool has_handed_over() const { return has_handed_over_; }
 
  private:
   struct Use {
@@ -39,10 +42,12 @@ class SharedConnection {
     bool is_woken = false;
   };
 
+  bool is_needed() const;
+
   const MadeTarget target_;
   std::unique_ptr<Database> database_;
   std::map<User, Use> users_;
-  bool has_handed_over_ = false;
+  bool is_kept_ = false;
 };
 
 }  // namespace klock::postgres

@@ -31,12 +31,13 @@ Error plain_error(Fault&& fault) {
   return std::move(fault.error);
 }
 
-class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore {
+class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore, Connections {
  public:
-  Store(Topology topology, const std::string& prefix)
+  Store(Topology topology, const std::string& prefix, Scripting scripting)
       : LockStore({.may_hide_locks = true, .group_life = k_least_group_life}),
         topology_(std::move(topology)),
-        prefix_(prefix) {}
+        prefix_(prefix),
+        scripting_(scripting) {}
 
   std::string describe() const override { return redis::describe(topology_); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
@@ -53,7 +54,10 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {this, this, this, this, this}; }
+  Facets facets() override { return {this, this, this, this, this, this}; }
+
+  bool is_kept() const override { return idle_.keeps(); }
+  void set_kept(bool is_kept) override { idle_ = is_kept ? IdleConnections::make() : IdleConnections(); }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
@@ -65,10 +69,10 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
-  Status check_access(const Claim& claim, Instant deadline) override {
-    return redis::check_access(topology_, prefix_, claim, Scripting::optional, deadline, {});
+  Status check_access(const Claim& claim, Instant deadline, Interrupt interrupt) override {
+    return redis::check_access(topology_, prefix_, claim, scripting_, idle_, deadline, interrupt);
   }
-  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override;
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) override;
   Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override;
   Result<bool> forget_job(const std::string& name, Instant deadline) override;
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override;
@@ -77,23 +81,27 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   }
 
  private:
-  Io<std::vector<LockName>> known_locks(Client& client, Instant deadline, Interrupt interrupt);
+  Io<std::vector<LockName>> known_locks(Instant deadline, Interrupt interrupt);
   std::unique_ptr<FallbackSession> session_for(Claim claim) const {
     return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
   Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
   // A client for the keys that all locks share: the index, the log and the statistics.
-  Client common_client() const { return Client(topology_, index_key(prefix_), {}, role_check_); }
+  Client common_client(const IdleConnections& idle = {}) const {
+    return Client(topology_, index_key(prefix_), {}, role_check_, idle);
+  }
 
   const Topology topology_;
   const std::string prefix_;
+  const Scripting scripting_;
+  IdleConnections idle_;  // for requests that only read
   // The check of the server's role for requests that only read; allow_stale_reads() relaxes it.
   RoleCheck role_check_;
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
-  auto states = LockReader(topology_, prefix_, role_check_).read({lock}, deadline, interrupt);
+  auto states = LockReader(topology_, prefix_, role_check_, idle_).read({lock}, deadline, interrupt);
   if (!states) return Unexpected(plain_error(std::move(states).error()));
   auto& state = states->front();
   if (!state) return Unexpected(plain_error(std::move(state).error()));
@@ -103,7 +111,7 @@ Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interru
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
   auto readings =
-      LockReader(topology_, prefix_, role_check_).read(locks, deadline, interrupt, QueueDetail::brief);
+      LockReader(topology_, prefix_, role_check_, idle_).read(locks, deadline, interrupt, QueueDetail::brief);
   if (!readings) return Unexpected(plain_error(std::move(readings).error()));
   std::vector<LockState> states;
   for (auto& state : *readings) {
@@ -114,11 +122,11 @@ Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& 
 }
 
 // Returns the locks in the index, with their keys but no names. Some of them may have been free for long.
-Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, Interrupt interrupt) {
+Io<std::vector<LockName>> Store::known_locks(Instant deadline, Interrupt interrupt) {
   const std::string index = index_key(prefix_);
   Pipeline out;
   out.add({"ZRANGE", index, "0", "-1"});
-  KLOCK_TRY(replies, client.commands(out, deadline, interrupt));
+  KLOCK_TRY(replies, common_client(idle_).commands(out, deadline, interrupt));
   Reply& members = replies[0];
   if (members.is_error() && members.text.starts_with("WRONGTYPE"))
     return fault(Cause::final, ErrorKind::refused, "the key " + index + " is in use for something else",
@@ -132,9 +140,9 @@ Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, I
 
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
-  Client client = common_client();
-  LockReader reader(topology_, prefix_, role_check_);
-  auto locks = known_locks(client, deadline, interrupt);
+  const KeptConnection connection(*this);
+  LockReader reader(topology_, prefix_, role_check_, idle_);
+  auto locks = known_locks(deadline, interrupt);
   if (!locks) return Unexpected(plain_error(std::move(locks).error()));
   std::erase_if(*locks, [&](const LockName& lock) {
     const auto name = plain_name(prefix_, lock.key);
@@ -170,7 +178,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
-  Client client(topology_, once, {}, role_check_);
+  Client client(topology_, once, {}, role_check_, idle_);
   auto stored = client.command({"GET", once}, deadline, Interrupt{});
   if (!stored) return Unexpected(plain_error(std::move(stored).error()));
   if (stored->type == Reply::Type::nil) return std::nullopt;
@@ -206,9 +214,10 @@ Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time,
   return {};
 }
 
-Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline) {
-  Client client = common_client();
-  auto jobs = JobRecords{client, jobs_key(prefix_), deadline}.read(name.empty() ? JobRecords::k_all : name);
+Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) {
+  Client client = common_client(idle_);
+  auto jobs = JobRecords{client, jobs_key(prefix_), deadline, interrupt}.read(name.empty() ? JobRecords::k_all
+                                                                                           : name);
   if (!jobs) return Unexpected(plain_error(std::move(jobs).error()));
   return *std::move(jobs);
 }
@@ -281,7 +290,8 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
 }
 
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
-  Client client = common_client();
+  const KeptConnection connection(*this);
+  Client client = common_client(idle_);
   auto page = read_events(client, prefix_, query, deadline, interrupt);
   if (!page) return Unexpected(plain_error(std::move(page).error()));
   if (!query.find_expired) return *std::move(page);
@@ -289,7 +299,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
   std::vector<Event> overdue =
       read_statistics(client, prefix_, deadline, interrupt).value_or(Counted{}).overdue;
   std::erase_if(overdue, [&](const Event& hold) { return query.known_expired.contains(hold_key(hold)); });
-  LockReader reader(topology_, prefix_, role_check_);
+  LockReader reader(topology_, prefix_, role_check_, idle_);
   std::vector<Event> expired =
       confirm_expired(std::move(overdue), reader, client, prefix_, deadline, interrupt);
   std::erase_if(expired, [](const Event& hold) { return hold.result_only; });
@@ -298,10 +308,11 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
-  Client client = common_client();
+  const KeptConnection connection(*this);
+  Client client = common_client(idle_);
   auto counted = read_statistics(client, prefix_, deadline, interrupt);
   if (!counted) return Unexpected(plain_error(std::move(counted).error()));
-  LockReader reader(topology_, prefix_, role_check_);
+  LockReader reader(topology_, prefix_, role_check_, idle_);
   add_to_groups(counted->groups,
                 confirm_expired(std::move(counted->overdue), reader, client, prefix_, deadline, interrupt));
   return std::move(counted->groups);
@@ -361,8 +372,9 @@ Status Store::wake_others(const LockName& lock, const Holder& removed, Instant d
 }  // namespace
 }  // namespace redis
 
-std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix) {
-  return std::make_unique<redis::Store>(topology, prefix);
+std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix,
+                                            redis::Scripting scripting) {
+  return std::make_unique<redis::Store>(topology, prefix, scripting);
 }
 
 }  // namespace klock

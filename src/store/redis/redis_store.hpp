@@ -5,12 +5,15 @@
 
 #include "lease/lock_store.hpp"
 #include "store/redis/client/route.hpp"
+#include "store/redis/session/access_check.hpp"
 
 #include <memory>
 #include <string>
 
 namespace klock {
 
-std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix);
+// `scripting` is what Diagnostics::check_access() asks of the server.
+std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix,
+                                            redis::Scripting scripting = redis::Scripting::optional);
 
 }  // namespace klock

@@ -4,7 +4,6 @@
 #include "lease/jobs/job_record.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/redis_store.hpp"
-#include "store/redis/session/access_check.hpp"
 #include "store/redis/wire/connection.hpp"
 #include "store/redlock/decisions.hpp"
 #include "store/redlock/doctor.hpp"
@@ -13,6 +12,7 @@
 #include "store/redlock/servers.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace klock {
 namespace redlock {
@@ -33,7 +33,33 @@ constexpr Capabilities k_capabilities{
     .no_markers = "a mark must survive server restarts, which a Redlock does not guarantee",
     .no_replicas = "it does not go with a Redlock, whose servers are not replicas"};
 
-class Store final : public LockStore, History, Diagnostics, JobStore {
+std::vector<std::unique_ptr<LockStore>> open_server_stores(const RedlockUrl& url, const std::string& prefix) {
+  std::vector<std::unique_ptr<LockStore>> stores;
+  for (const RedisUrl& server : url.servers) {
+    stores.push_back(open_redis_store(server, prefix, redis::Scripting::required));
+    stores.back()->facets().connections->set_kept(true);
+  }
+  return stores;
+}
+
+// The stores of all servers, which keep their connections for as long as this object lives.
+struct ServerStores {
+  ServerStores(const RedlockUrl& url, const std::string& prefix) : servers(open_server_stores(url, prefix)) {}
+
+  // A server gets no second grace time.
+  template <class Answer>
+  Enough judge(const Answers<Answer>& answers) const {
+    if (!is_quorate(answers)) return Enough::no;
+    for (std::size_t i = 0; i < answers.size(); ++i)
+      if (!answers[i] && !silent.contains(i)) return Enough::nearly;
+    return Enough::yes;
+  }
+
+  Servers<LockStore> servers;
+  std::set<std::size_t> silent;  // the servers that have missed a question
+};
+
+class Store final : public LockStore, History, Diagnostics, JobStore, Connections {
  public:
   Store(const RedlockUrl& url, const std::string& prefix)
       : LockStore(k_capabilities), url_(url), prefix_(prefix) {
@@ -52,14 +78,22 @@ class Store final : public LockStore, History, Diagnostics, JobStore {
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {.history = this, .diagnostics = this, .jobs = this}; }
+  Facets facets() override {
+    return {.history = this, .diagnostics = this, .jobs = this, .connections = this};
+  }
+
+  bool is_kept() const override { return kept_.has_value(); }
+  void set_kept(bool is_kept) override {
+    kept_.reset();
+    if (is_kept) kept_.emplace(url_, prefix_);
+  }
 
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
-  Status check_access(const Claim& claim, Instant deadline) override;
-  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline) override;
+  Status check_access(const Claim& claim, Instant deadline, Interrupt interrupt) override;
+  Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) override;
   Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override {
     KLOCK_CHECK(change_jobs(
         [=](JobStore& jobs, Instant until) { return answer_of(jobs.append_to_job(name, lines, until)); },
@@ -90,13 +124,20 @@ class Store final : public LockStore, History, Diagnostics, JobStore {
   // Runs `call(store, index, until, interrupt)` for every server, and returns the answers that come in time.
   // Errors: no majority has answered, or the call was interrupted.
   template <class Answer, class Call>
-  Result<Answers<Answer>> ask(Call call, Instant deadline, Interrupt interrupt,
+  Result<Answers<Answer>> ask(ServerStores& stores, Call call, Instant deadline, Interrupt interrupt,
                               Duration server_time = k_server_time, Duration grace = k_query_grace) const;
+  // Only reads use the kept stores. A write must not queue behind a read that a slow server still owes.
+  template <class Answer, class Call>
+  Result<Answers<Answer>> read(Call call, Instant deadline, Interrupt interrupt) {
+    const KeptConnection connection(*this);
+    return ask<Answer>(*kept_, std::move(call), deadline, interrupt);
+  }
 
   const RedlockUrl url_;
   const std::string prefix_;
   std::vector<std::string> names_;  // the servers' names, for messages
   EventMerger events_;
+  std::optional<ServerStores> kept_;
 };
 
 // Returns one entry for each server: its answer, or nullopt if it was silent or has failed.
@@ -117,18 +158,17 @@ Status status_of(const Result<Answers<bool>>& answers) {
 }
 
 template <class Answer, class Call>
-Result<Answers<Answer>> Store::ask(Call call, Instant deadline, Interrupt interrupt, Duration server_time,
-                                   Duration grace) const {
-  std::vector<std::unique_ptr<LockStore>> stores;
-  for (const RedisUrl& server : url_.servers) stores.push_back(open_redis_store(server, prefix_));
-  Servers<LockStore> servers(std::move(stores));
+Result<Answers<Answer>> Store::ask(ServerStores& stores, Call call, Instant deadline, Interrupt interrupt,
+                                   Duration server_time, Duration grace) const {
   const Instant until = std::min(deadline, BootClock::now() + server_time);
   bool interrupted = false;
-  auto answers = servers.template ask<Answer>(
+  auto answers = stores.servers.template ask<Answer>(
       [call, until](LockStore& store, std::size_t i, Interrupt over) { return call(store, i, until, over); },
-      [](const Answers<Answer>& some) { return is_quorate(some) ? Enough::nearly : Enough::no; },
-      {until, grace}, interrupt, interrupted);
+      [&](const Answers<Answer>& some) { return stores.judge(some); }, {until, grace}, interrupt,
+      interrupted);
   if (interrupted) return failure(ErrorKind::unreachable, "interrupted");
+  for (std::size_t i = 0; i < answers.size(); ++i)
+    if (!answers[i]) stores.silent.insert(i);
   if (!is_quorate(answers)) return no_quorum_of(names_, answers);
   return answers;
 }
@@ -142,15 +182,15 @@ std::string Store::describe() const {
 }
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(answers, ask<LockState>([lock](LockStore& store, std::size_t, Instant until,
-                                           Interrupt over) { return store.inspect(lock, until, over); },
-                                    deadline, interrupt));
+  KLOCK_TRY(answers, read<LockState>([lock](LockStore& store, std::size_t, Instant until,
+                                            Interrupt over) { return store.inspect(lock, until, over); },
+                                     deadline, interrupt));
   return merge_states(lock, values_of(std::move(answers)));
 }
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
-  KLOCK_TRY(answers, ask<std::vector<LockState>>(
+  KLOCK_TRY(answers, read<std::vector<LockState>>(
                          [locks](LockStore& store, std::size_t, Instant until, Interrupt over) {
                            return store.inspect_each(locks, until, over);
                          },
@@ -168,7 +208,7 @@ Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& 
 
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
-  KLOCK_TRY(answers, ask<std::vector<LockState>>(
+  KLOCK_TRY(answers, read<std::vector<LockState>>(
                          [pattern](LockStore& store, std::size_t, Instant until, Interrupt over) {
                            return store.list(pattern, until, over);
                          },
@@ -186,7 +226,8 @@ std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
       own.timeout = until - BootClock::now();
       return store.evict(own, {&holder, 1}).front();
     };
-    KLOCK_TRY(answers, ask<EvictionResult>(evict_there, deadline, {}));
+    ServerStores stores(url_, prefix_);
+    KLOCK_TRY(answers, ask<EvictionResult>(stores, evict_there, deadline, {}));
     Answers<Eviction> outcomes(answers.size());
     Answers<bool> woken(answers.size());
     for (std::size_t i = 0; i < answers.size(); ++i) {
@@ -200,26 +241,27 @@ std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
   });
 }
 
-Status Store::check_access(const Claim& claim, Instant deadline) {
-  const auto check = [claim, url = url_, prefix = prefix_](LockStore&, std::size_t i, Instant until,
-                                                           Interrupt over) {
-    return answer_of(
-        redis::check_access(url.servers[i], prefix, claim, redis::Scripting::required, until, over));
+Status Store::check_access(const Claim& claim, Instant deadline, Interrupt interrupt) {
+  const auto check = [claim](LockStore& store, std::size_t, Instant until, Interrupt over) {
+    return answer_of(store.diagnostics().check_access(claim, until, over));
   };
-  return status_of(ask<bool>(check, deadline, {}));
+  return status_of(read<bool>(check, deadline, interrupt));
 }
 
 Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) {
-  const auto answers =
-      ask<bool>([event](LockStore& store, std::size_t, Instant until,
-                        Interrupt over) { return answer_of(store.history().record(event, until, over)); },
-                deadline, interrupt);
+  ServerStores stores(url_, prefix_);
+  const auto answers = ask<bool>(
+      stores,
+      [event](LockStore& store, std::size_t, Instant until, Interrupt over) {
+        return answer_of(store.history().record(event, until, over));
+      },
+      deadline, interrupt);
   return status_of(answers);
 }
 
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
   std::vector<std::string> positions = split_positions(query.position, names_.size());
-  KLOCK_TRY(answers, ask<EventPage>(
+  KLOCK_TRY(answers, read<EventPage>(
                          [=](LockStore& store, std::size_t i, Instant until, Interrupt over) {
                            EventQuery own = query;
                            own.position = positions[i];
@@ -240,7 +282,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(answers, ask<std::vector<GroupStatistics>>(
+  KLOCK_TRY(answers, read<std::vector<GroupStatistics>>(
                          [](LockStore& store, std::size_t, Instant until, Interrupt over) {
                            return store.history().statistics(until, over);
                          },
@@ -253,15 +295,16 @@ Result<bool> Store::change_jobs(const std::function<Result<bool>(JobStore&, Inst
   const auto call = [change](LockStore& store, std::size_t, Instant until, Interrupt) {
     return change(*store.facets().jobs, until);
   };
-  KLOCK_TRY(answers, ask<bool>(call, deadline, {}, k_server_time, k_server_time));
+  ServerStores stores(url_, prefix_);
+  KLOCK_TRY(answers, ask<bool>(stores, call, deadline, {}, k_server_time, k_server_time));
   return count(answers, [](bool answer, std::size_t) { return answer; }).yes > 0;
 }
 
-Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline) {
-  const auto read = [name](LockStore& store, std::size_t, Instant until, Interrupt) {
-    return store.facets().jobs->read_jobs(name, until);
+Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) {
+  const auto read_there = [name](LockStore& store, std::size_t, Instant until, Interrupt over) {
+    return store.facets().jobs->read_jobs(name, until, over);
   };
-  KLOCK_TRY(answers, ask<StoredJobs>(read, deadline, {}));
+  KLOCK_TRY(answers, read<StoredJobs>(read_there, deadline, interrupt));
   StoredJobs merged;
   std::map<std::string, std::vector<std::string>> copies;
   for (auto& jobs : values_of(std::move(answers))) {
@@ -274,7 +317,9 @@ Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline) {
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
+  ServerStores stores(url_, prefix_);
   KLOCK_TRY(answers, ask<std::vector<Finding>>(
+                         stores,
                          [ttl](LockStore& store, std::size_t, Instant until, Interrupt over) {
                            return store.diagnostics().examine(ttl, until, over);
                          },

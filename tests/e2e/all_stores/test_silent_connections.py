@@ -2,45 +2,14 @@
 """After a failover or the restart of a firewall, old connections drop everything while new ones work."""
 import os
 import pathlib
-import socket
 import subprocess
-import threading
 
 import pytest
 from support import shells
 from support.proc import wait_until
-from support.servers import FalseServer
+from support.servers import Firewall
 
 pytestmark = pytest.mark.deep
-
-
-class Firewall(FalseServer):
-    def __init__(self, port):
-        self._port, self._generation, self.dropped = port, 0, b""
-        super().__init__(self._pass)
-
-    def forget_connections(self):
-        self._generation += 1
-
-    def fail_over(self, port):
-        self._port = port
-        self.forget_connections()
-
-    def _pass(self, client):
-        generation = self._generation  # read before the port, so that no connection to the old server survives
-        with socket.create_connection(("127.0.0.1", self._port)) as upstream:
-            threading.Thread(target=self._pump, args=(upstream, client, generation), daemon=True).start()
-            self._pump(client, upstream, generation)
-
-    def _pump(self, source, target, generation):
-        try:
-            while data := source.recv(65536):
-                if generation == self._generation:
-                    target.sendall(data)
-                else:
-                    self.dropped += data
-        except OSError:
-            pass
 
 
 def is_connected(descriptors):

@@ -283,3 +283,36 @@ class PausingProxy(Proxy):
                     self.go_on.wait()
                 target.sendall(data)
             target.shutdown(socket.SHUT_WR)
+
+
+class Firewall(FalseServer):
+    """Passes bytes to a port, but silently drops those of the connections that it has forgotten."""
+
+    def __init__(self, port):
+        self._port, self._generation, self.dropped = port, 0, b""
+        super().__init__(self._pass)
+
+    def forget_connections(self):
+        self._generation += 1
+
+    def fail_over(self, port):
+        self._port = port
+        self.forget_connections()
+
+    def _pass(self, client):
+        generation = self._generation  # read before the port, so that no connection to the old server survives
+        with socket.create_connection(("127.0.0.1", self._port)) as upstream:
+            threading.Thread(target=self._pump, args=(upstream, client, generation), daemon=True).start()
+            self._pump(client, upstream, generation)
+
+    def _pump(self, source, target, generation):
+        try:
+            while data := source.recv(65536):
+                if generation == self._generation:
+                    target.sendall(data)
+                else:
+                    self.dropped += data
+            if generation == self._generation:
+                target.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass

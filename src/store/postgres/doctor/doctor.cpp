@@ -29,8 +29,9 @@ std::string rounded_time(Duration time) {
 
 class Examination {
  public:
-  Examination(std::shared_ptr<const Target> target, Instant deadline, Interrupt interrupt)
-      : target_(std::move(target)), connection_(target_), deadline_(deadline), interrupt_(interrupt) {}
+  Examination(std::shared_ptr<const Target> target, Connection& connection, Instant deadline,
+              Interrupt interrupt)
+      : target_(std::move(target)), connection_(connection), deadline_(deadline), interrupt_(interrupt) {}
 
   Result<Findings> run(Duration ttl) {
     const Instant begun = BootClock::now();
@@ -176,7 +177,7 @@ class Examination {
   }
 
   const std::shared_ptr<const Target> target_;
-  Connection connection_;
+  Connection& connection_;
   Instant deadline_;
   const Interrupt interrupt_;
   Findings findings_;
@@ -184,14 +185,15 @@ class Examination {
 
 }  // namespace
 
-Result<std::vector<Finding>> Doctor::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(target, target_);
-  return Examination(std::move(target), deadline, interrupt).run(ttl);
+Result<std::vector<Finding>> examine(const std::shared_ptr<const Target>& target, Duration ttl,
+                                     Instant deadline, Interrupt interrupt) {
+  Connection connection(target);
+  return Examination(target, connection, deadline, interrupt).run(ttl);
 }
 
-Status Doctor::check_access(const Claim&, Instant deadline) {
-  KLOCK_TRY(target, target_);
-  return Examination(std::move(target), deadline, {}).check_access();
+Status check_access(const std::shared_ptr<const Target>& target, Connection& connection, Instant deadline,
+                    Interrupt interrupt) {
+  return Examination(target, connection, deadline, interrupt).check_access();
 }
 
 }  // namespace klock::postgres

@@ -59,6 +59,7 @@ class Database {
   void listen_for(const std::string& id);
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
+  Connection& connection() { return connection_; }  // for queries that do not concern klock's tables
   bool is_connected() const { return connection_.is_open(); }
   void disconnect() { connection_.close(); }
   // Disconnects. The next login chooses the host as a new run would.

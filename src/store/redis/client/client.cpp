@@ -54,13 +54,17 @@ Instant end_of_silence(Instant deadline) {
 }  // namespace
 
 Client::Client(const Topology& topology, std::string_view key, std::string channel,
-               std::optional<RoleCheck> check)
+               std::optional<RoleCheck> check, const IdleConnections& idle)
     : topology_(topology),
-      route_(make_route(topology, key)),
+      idle_(idle),
+      route_(make_route(topology, key, idle)),
       channel_(std::move(channel)),
       probe_key_(LockKeys(key, {}).requests),
       role_check_(std::move(check)) {}
-Client::~Client() = default;
+
+Client::~Client() {
+  give_back_connection();
+}
 
 // Follows an answer that names another server, and returns whether to retry there at once. A redirection loop
 // becomes a temporary fault, as it means that the servers do not agree yet.
@@ -354,6 +358,10 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
     KLOCK_TRY(reply, std::move(read));
     if (reply.is_error()) {
       if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
+        // A server that lacks this slot may have that of a later request.
+        if (meaning.cause == Cause::moved && idle_.keeps() &&
+            (!owes_reply() || finish_owed(deadline, interrupt)))
+          give_back_connection();
         // Drop the connection, so that the next attempt looks up the server again. But keep it if requests
         // are outstanding, because a release may have to follow them.
         if (!owes_reply()) drop();

@@ -56,9 +56,10 @@ ScriptCall script_call(const Arguments& arguments, std::vector<std::string_view>
 class Client {
  public:
   // `key` is one of the keys that the client will work on; on a Cluster it selects the server. `check` is
-  // applied to each new connection.
+  // applied to each new connection. A client with `idle` takes its connections from there, and leaves them
+  // there; it may use only commands() and command().
   Client(const Topology& topology, std::string_view key, std::string channel = {},
-         std::optional<RoleCheck> check = {});
+         std::optional<RoleCheck> check = {}, const IdleConnections& idle = {});
   ~Client();
 
   // Sends the script without waiting for the answer. The next call() must be for the same script, and reads
@@ -132,6 +133,8 @@ class Client {
   // Closes the connection, so that the next call() sends its own script and does not read the answer to
   // begin().
   void drop_begun();
+  // Leaves the connection to other clients until the next request.
+  void give_back_connection() { idle_.give_back(std::move(connection_)); }
 
  private:
   // The workarounds that have been tried for one call of a script. Each is tried only once.
@@ -164,6 +167,7 @@ class Client {
       -> decltype(ask(deadline));
 
   const Topology topology_;
+  const IdleConnections idle_;
   const std::unique_ptr<Route> route_;
   std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster; created when first needed
   const std::string channel_;

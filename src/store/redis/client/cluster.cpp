@@ -105,15 +105,16 @@ std::vector<RedisUrl> SlotMap::alone() const {
 }
 
 Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* except, Instant deadline,
-                      Interrupt interrupt) {
+                      Interrupt interrupt, const IdleConnections& idle) {
   Pipeline out;
   out.add({"CLUSTER", "SLOTS"});
   const auto ask = [&](const RedisUrl& server) -> Io<SlotMap> {
     const Instant until = silent_until(server, deadline);
-    KLOCK_TRY(connection, Connection::open(server, Login::plain, until, interrupt));
+    KLOCK_TRY(connection, idle.open(server, Login::plain, until, interrupt));
     KLOCK_CHECK(connection->write(out, until, interrupt));
     KLOCK_TRY(reply, connection->read(until, interrupt));
     if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
+    idle.give_back(std::move(connection));
     return SlotMap(reply, server);
   };
   Io<SlotMap> slots = fault(Cause::no_contact, ErrorKind::unreachable,
@@ -128,7 +129,7 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
     slots.error().error.what = describe_endpoint(server) + ": " + slots.error().error.what;
   }
   if (!slots && slots.error().cause == Cause::timeout && look_up_servers(servers, deadline, interrupt))
-    return ask_slots(servers, except, deadline, interrupt);
+    return ask_slots(servers, except, deadline, interrupt, idle);
   return slots;
 }
 
@@ -139,7 +140,7 @@ void ClusterRoute::learn(const std::vector<RedisUrl>& servers) {
 
 // Asks the other servers which master has our slot. Returns whether that may be another server than `last_`.
 bool ClusterRoute::find_owner(Instant deadline, Interrupt interrupt) {
-  const auto slots = ask_slots(known_, last_ ? &*last_ : nullptr, deadline, interrupt);
+  const auto slots = ask_slots(known_, last_ ? &*last_ : nullptr, deadline, interrupt, idle_);
   if (!slots && slots.error().cause == Cause::no_permission) {
     owner_.reset();  // any server will redirect us to the owner
     return true;
@@ -157,8 +158,7 @@ bool ClusterRoute::find_owner(Instant deadline, Interrupt interrupt) {
 Io<std::unique_ptr<Connection>> ClusterRoute::open_any(Instant deadline, Interrupt interrupt) {
   Io<std::unique_ptr<Connection>> connection = timeout_fault();
   for (std::size_t i = 0; i < known_.size(); ++i) {
-    connection =
-        Connection::open(known_.front(), Login::member, silent_until(known_.front(), deadline), interrupt);
+    connection = idle_.open(known_.front(), Login::member, silent_until(known_.front(), deadline), interrupt);
     if (connection) {
       owner_ = last_ = known_.front();
       return connection;
@@ -173,14 +173,12 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open_any(Instant deadline, Interru
 
 Io<std::unique_ptr<Connection>> ClusterRoute::open(Instant deadline, Interrupt interrupt) {
   for_once_ = asked_.has_value();
-  if (for_once_)
-    return Connection::open(*std::exchange(asked_, std::nullopt), Login::asking, deadline, interrupt);
+  if (for_once_) return idle_.open(*std::exchange(asked_, std::nullopt), Login::asking, deadline, interrupt);
   if (!owner_) return open_any(deadline, interrupt);
   const auto open_owner = [&] {
     last_ = owner_;
     const Instant now = BootClock::now();
-    return Connection::open(*owner_, Login::member, std::min(deadline, now + patience(deadline - now)),
-                            interrupt);
+    return idle_.open(*owner_, Login::member, std::min(deadline, now + patience(deadline - now)), interrupt);
   };
   auto connection = open_owner();
   if (connection || connection.error().cause == Cause::interrupted) return connection;

@@ -57,7 +57,7 @@ class SlotMap {
 // first map that names any server, or else the last server's answer or fault. The server `except`, if given,
 // is not asked.
 Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* except, Instant deadline,
-                      Interrupt interrupt);
+                      Interrupt interrupt, const IdleConnections& idle = {});
 
 // The route to the master of a slot. We can start at any server: if it does not have the slot, it names the
 // server that does (MOVED), or the server that may have the key while the slot is being moved (ASK, valid for
@@ -66,7 +66,8 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
 // requests until that timeout, and those writes are lost.
 class ClusterRoute final : public Route {
  public:
-  ClusterRoute(const ClusterUrl& url, std::uint16_t slot) : known_(url.nodes), slot_(slot) {}
+  ClusterRoute(const ClusterUrl& url, std::uint16_t slot, const IdleConnections& idle)
+      : known_(url.nodes), slot_(slot), idle_(idle) {}
 
   // Besides the faults of Route::open(), it returns Cause::later if the slot's master is unreachable, as a
   // failover may be in progress.
@@ -84,6 +85,7 @@ class ClusterRoute final : public Route {
 
   std::vector<RedisUrl> known_;  // the servers that we know; the last that worked comes first
   const std::uint16_t slot_;
+  const IdleConnections idle_;
   std::optional<RedisUrl> owner_;  // the master of the slot, as far as we know
   std::optional<RedisUrl> asked_;  // after ASK: the server for the next request only
   std::optional<RedisUrl> last_;   // the server that we last tried as the slot's master

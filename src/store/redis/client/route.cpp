@@ -17,14 +17,15 @@ constexpr Duration k_not_worth_asking = std::chrono::milliseconds(50);
 
 class DirectRoute final : public Route {
  public:
-  explicit DirectRoute(const RedisUrl& url) : url_(url) {}
+  DirectRoute(const RedisUrl& url, const IdleConnections& idle) : url_(url), idle_(idle) {}
 
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override {
-    return Connection::open(url_, Login::plain, deadline, interrupt);
+    return idle_.open(url_, Login::plain, deadline, interrupt);
   }
 
  private:
   const RedisUrl url_;
+  const IdleConnections idle_;
 };
 
 std::string login_of(const RedisUrl& url) {
@@ -62,14 +63,14 @@ std::string describe_url(const ClusterUrl& url) {
          database_of(url.nodes[0]);
 }
 
-std::unique_ptr<Route> route_to(const RedisUrl& url, std::string_view) {
-  return std::make_unique<DirectRoute>(url);
+std::unique_ptr<Route> route_to(const RedisUrl& url, std::string_view, const IdleConnections& idle) {
+  return std::make_unique<DirectRoute>(url, idle);
 }
-std::unique_ptr<Route> route_to(const SentinelUrl& url, std::string_view) {
-  return std::make_unique<SentinelRoute>(url);
+std::unique_ptr<Route> route_to(const SentinelUrl& url, std::string_view, const IdleConnections& idle) {
+  return std::make_unique<SentinelRoute>(url, idle);
 }
-std::unique_ptr<Route> route_to(const ClusterUrl& url, std::string_view key) {
-  return std::make_unique<ClusterRoute>(url, slot_of(key));
+std::unique_ptr<Route> route_to(const ClusterUrl& url, std::string_view key, const IdleConnections& idle) {
+  return std::make_unique<ClusterRoute>(url, slot_of(key), idle);
 }
 
 }  // namespace
@@ -78,8 +79,9 @@ std::string describe(const Topology& topology) {
   return std::visit([](const auto& url) { return describe_url(url); }, topology);
 }
 
-std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key) {
-  return std::visit([&](const auto& url) { return route_to(url, key); }, topology);
+std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key,
+                                  const IdleConnections& idle) {
+  return std::visit([&](const auto& url) { return route_to(url, key, idle); }, topology);
 }
 
 bool Route::look_up_unreached(Instant deadline, Interrupt interrupt) {

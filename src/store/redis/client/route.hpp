@@ -3,7 +3,7 @@
 #pragma once
 
 #include "config/url/store_url.hpp"
-#include "store/redis/wire/connection.hpp"
+#include "store/redis/client/idle_connections.hpp"
 
 #include <memory>
 #include <string>
@@ -24,7 +24,7 @@ class Route {
  public:
   virtual ~Route() = default;
 
-  // Opens a new connection to the server that is in charge now. Faults: those of Connection::open(), or the
+  // Opens a connection to the server that is in charge now. Faults: those of Connection::open(), or the
   // reason why that server cannot be found.
   virtual Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) = 0;
 
@@ -64,6 +64,7 @@ class Route {
 };
 
 // On a Cluster the route leads to the master of the slot of `key`. Elsewhere `key` does not matter.
-std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key);
+std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key,
+                                  const IdleConnections& idle);
 
 }  // namespace klock::redis

@@ -41,22 +41,24 @@ bool is_plain_host(std::string_view host) {
 
 // The answer to SENTINEL `subcommand` for the URL's master.
 Io<Reply> ask_about_master(const SentinelUrl& url, const RedisUrl& sentinel, std::string_view subcommand,
-                           Instant deadline, Interrupt interrupt) {
+                           const IdleConnections& idle, Instant deadline, Interrupt interrupt) {
   const Instant until = silent_until(sentinel, deadline);
-  KLOCK_TRY(connection, Connection::open(sentinel, Login::plain, until, interrupt));
+  KLOCK_TRY(connection, idle.open(sentinel, Login::plain, until, interrupt));
   Pipeline out;
   out.add({"SENTINEL", subcommand, url.master});
   KLOCK_CHECK(connection->write(out, until, interrupt));
   KLOCK_TRY(reply, connection->read(until, interrupt));
   if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
+  idle.give_back(std::move(connection));
   return reply;
 }
 
 // The master's address as a Sentinel reports it. nullopt: the Sentinel knows no master of that name.
 using Answer = Io<std::optional<RedisUrl>>;
 
-Answer ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", deadline, interrupt));
+Answer ask(const SentinelUrl& url, const RedisUrl& sentinel, const IdleConnections& idle, Instant deadline,
+           Interrupt interrupt) {
+  KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", idle, deadline, interrupt));
   if (reply.type == Reply::Type::nil) return std::nullopt;
   const auto port = port_of(reply.text_at(1));
   if (!port || !is_plain_host(reply.text_at(0)))
@@ -70,11 +72,11 @@ Answer ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline, I
 // Asks all of `sentinels` at the same time, and returns their answers in the same order. If a thread cannot
 // be started, that Sentinel is asked in the calling thread.
 std::vector<Answer> ask_together(const SentinelUrl& url, std::span<const RedisUrl> sentinels,
-                                 Instant deadline, Interrupt interrupt) {
+                                 const IdleConnections& idle, Instant deadline, Interrupt interrupt) {
   std::vector<Answer> answers(sentinels.size());
   std::vector<ParkedThread> threads(sentinels.size());
   for (std::size_t i = 0; i < sentinels.size(); ++i) {
-    const auto work = [&, i] { answers[i] = ask(url, sentinels[i], deadline, interrupt); };
+    const auto work = [&, i] { answers[i] = ask(url, sentinels[i], idle, deadline, interrupt); };
     if (i + 1 < sentinels.size() && threads[i].reserve() == 0)
       threads[i].run(work);
     else
@@ -123,7 +125,7 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
   while (!unasked.empty() && votes.most() < majority) {
     const auto asked = unasked.first(std::min(unasked.size(), majority - votes.most()));
     unasked = unasked.subspan(asked.size());
-    const std::vector<Answer> answers = ask_together(url_, asked, deadline, interrupt);
+    const std::vector<Answer> answers = ask_together(url_, asked, idle_, deadline, interrupt);
     for (std::size_t i = 0; i < asked.size(); ++i) {
       const Answer& named = answers[i];
       (named ? answered : silent).push_back(asked[i]);
@@ -157,7 +159,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   const RedisUrl& master = master_ = std::move(named.server);
   ask_again_ = BootClock::now() + k_fresh;
   const Instant until = std::min(deadline, BootClock::now() + patience(deadline - BootClock::now()));
-  auto connection = Connection::open(master, Login::master, until, interrupt);
+  auto connection = idle_.open(master, Login::master, until, interrupt);
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
   record_unreached({master});
@@ -185,7 +187,7 @@ bool SentinelRoute::is_replaced(Instant deadline, Interrupt interrupt) {
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt) {
   const Instant now = BootClock::now();
   look_up_servers(url.sentinels, now + (deadline - now) / 2, interrupt);
-  const std::vector<Answer> answers = ask_together(url, url.sentinels, deadline, interrupt);
+  const std::vector<Answer> answers = ask_together(url, url.sentinels, {}, deadline, interrupt);
   std::vector<Vote> votes;
   for (std::size_t i = 0; i < answers.size(); ++i) {
     const Answer& named = answers[i];
@@ -202,7 +204,7 @@ Finding ask_failover(const SentinelUrl& url, Instant deadline, Interrupt interru
   std::int64_t longest = -1;
   bool refused = false;
   for (const RedisUrl& sentinel : url.sentinels) {
-    const auto about = ask_about_master(url, sentinel, "MASTER", deadline, interrupt);
+    const auto about = ask_about_master(url, sentinel, "MASTER", {}, deadline, interrupt);
     refused |= !about && about.error().cause == Cause::no_permission;
     for (std::size_t i = 0; about && i < about->items.size(); i += 2)
       if (about->text_at(i) == "down-after-milliseconds")

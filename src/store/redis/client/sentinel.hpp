@@ -25,7 +25,8 @@ namespace klock::redis {
 // the last 100 ms (2 s if none of them named a master then).
 class SentinelRoute final : public Route {
  public:
-  explicit SentinelRoute(const SentinelUrl& url) : url_(url), sentinels_(url.sentinels) {}
+  explicit SentinelRoute(const SentinelUrl& url, const IdleConnections& idle = {})
+      : url_(url), idle_(idle), sentinels_(url.sentinels) {}
 
   // Faults, besides those of Route::open():
   //   no_contact, timeout: no Sentinel answers.
@@ -49,6 +50,7 @@ class SentinelRoute final : public Route {
   bool is_replaced(Instant deadline, Interrupt interrupt);
 
   const SentinelUrl url_;
+  const IdleConnections idle_;
   std::vector<RedisUrl> sentinels_;  // in the order of asking; those that fail move to the end
   RedisUrl master_;                  // the server that open() last tried to connect to
   Instant ask_again_{};

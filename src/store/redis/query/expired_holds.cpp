@@ -40,6 +40,7 @@ void drop_held(std::vector<Event>& holds, LockReader& reader, Instant deadline, 
 
 std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reader, Client& client,
                                    const std::string& prefix, Instant deadline, Interrupt interrupt) {
+  client.give_back_connection();
   // Read the locks before the log, so that a hold that ends in between is found in the log.
   drop_held(overdue, reader, deadline, interrupt);
   if (overdue.empty()) return {};

@@ -312,12 +312,12 @@ Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>&
   if (readings.empty()) return Batches{};
   if (cluster == nullptr) {
     Client& client =
-        clients_.try_emplace("", topology_, readings[0]->keys.key, "", role_check_).first->second;
+        clients_.try_emplace("", topology_, readings[0]->keys.key, "", role_check_, idle_).first->second;
     return Batches{{&client, readings}};
   }
-  auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
+  auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt, idle_);
   while (!slots && slots.error().cause == Cause::timeout && BootClock::now() < deadline)
-    slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
+    slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt, idle_);
   const bool may_not_ask = !slots && slots.error().cause == Cause::no_permission;
   if (!slots && !may_not_ask) return Unexpected<Fault>(std::move(slots).error());
   std::map<Client*, std::vector<Reading*>> batches;
@@ -325,7 +325,7 @@ Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>&
     const std::uint16_t slot = slot_of(reading->keys.key);
     if (may_not_ask) {
       Client& client =
-          clients_.try_emplace(std::to_string(slot), topology_, reading->keys.key, "", role_check_)
+          clients_.try_emplace(std::to_string(slot), topology_, reading->keys.key, "", role_check_, idle_)
               .first->second;
       batches[&client].push_back(reading);
       continue;
@@ -337,7 +337,7 @@ Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>&
       continue;
     }
     Client& client =
-        clients_.try_emplace(describe_endpoint(*master), *master, reading->keys.key, "", role_check_)
+        clients_.try_emplace(describe_endpoint(*master), *master, reading->keys.key, "", role_check_, idle_)
             .first->second;
     batches[&client].push_back(reading);
   }
@@ -384,7 +384,9 @@ Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& loc
   for (const LockName& lock : locks) readings.emplace_back(lock, prefix_, detail);
   std::vector<Reading*> all;
   for (Reading& reading : readings) all.push_back(&reading);
-  KLOCK_CHECK(read_all(all, deadline, interrupt));
+  const Io<void> outcome = read_all(all, deadline, interrupt);
+  clients_.clear();  // other clients may need their connections
+  KLOCK_CHECK(outcome);
   std::vector<Io<LockState>> states;
   states.reserve(readings.size());
   for (Reading& reading : readings) {

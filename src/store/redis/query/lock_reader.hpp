@@ -18,10 +18,12 @@ namespace klock::redis {
 // connected.
 class LockReader {
  public:
-  LockReader(const Topology& topology, std::string_view prefix, const RoleCheck& check = {})
+  LockReader(const Topology& topology, std::string_view prefix, const RoleCheck& check,
+             const IdleConnections& idle)
       : topology_(topology),
         prefix_(prefix),
-        role_check_{check.on_stale_read, std::holds_alternative<ClusterUrl>(topology)} {}
+        role_check_{check.on_stale_read, std::holds_alternative<ClusterUrl>(topology)},
+        idle_(idle) {}
 
   // Returns one result for each of `locks`, in the same order. A fault in a result concerns that lock's keys
   // alone. A lock's name is empty if neither `locks` nor the store has it. Blocks until the deadline at most.
@@ -46,6 +48,7 @@ class LockReader {
   const Topology topology_;
   const std::string prefix_;
   const RoleCheck role_check_;
+  const IdleConnections idle_;
   // One client for each server, by its endpoint. If the user may not run CLUSTER SLOTS, there is one for each
   // slot instead. Outside a Cluster there is only one client.
   std::map<std::string, Client> clients_;

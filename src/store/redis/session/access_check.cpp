@@ -7,9 +7,9 @@
 namespace klock::redis {
 
 Status check_access(const Topology& topology, const std::string& prefix, const Claim& claim,
-                    Scripting scripting, Instant deadline, Interrupt interrupt) {
+                    Scripting scripting, const IdleConnections& idle, Instant deadline, Interrupt interrupt) {
   const LockKeys keys(claim.lock.key, prefix);
-  Client client(topology, keys.key, {}, RoleCheck{});
+  Client client(topology, keys.key, {}, RoleCheck{}, idle);
   // XX writes only to a key that exists, and this key is random.
   const auto written =
       client.command({"SET", keys.once_key(claim.token.value), "", "XX", "PX", "1"}, deadline, interrupt);

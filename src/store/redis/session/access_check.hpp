@@ -13,6 +13,6 @@ enum class Scripting { optional, required };
 // Implements Diagnostics::check_access(). Tries a write, and a script on the lock's keys. Blocks until
 // `deadline` at most.
 Status check_access(const Topology& topology, const std::string& prefix, const Claim& claim,
-                    Scripting scripting, Instant deadline, Interrupt interrupt);
+                    Scripting scripting, const IdleConnections& idle, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

@@ -76,7 +76,7 @@ Instant silent_until(const RedisUrl& server, Instant deadline) {
 Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login login, Instant deadline,
                                                  Interrupt interrupt) {
   KLOCK_TRY(stream, open_stream(url, deadline, interrupt));
-  std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
+  std::unique_ptr<Connection> connection(new Connection(std::move(stream), describe_endpoint(url)));
   connection->plain_tcp_ = !url.tls && url.socket_path.empty();
   connection->login_advice_ = url.login_advice;
   Pipeline credentials;
@@ -87,29 +87,40 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   if (logs_in && !url.user.empty()) credentials.add({"AUTH", url.user, url.password.reveal()});
   if (url.database != 0) credentials.add({"SELECT", std::to_string(url.database)});
   connection->credentials_ = credentials.bytes();
-  std::deque<Asked>& owed = connection->owed_;
-  if (logs_in) owed.push_back(Asked::auth);
-  if (url.database != 0) owed.push_back(Asked::select);
+  if (logs_in) connection->owed_.push_back(Asked::auth);
+  if (url.database != 0) connection->owed_.push_back(Asked::select);
+  connection->prepare_login(login);
+  return connection;
+}
+
+bool Connection::reuse(Login login) {
+  const auto unasked = read_reply(Instant(), {});
+  if (unasked || unasked.error().cause != Cause::timeout) return false;
+  prepare_login(login);
+  return true;
+}
+
+void Connection::prepare_login(Login login) {
+  kind_ = login;
   Pipeline words;
   if (login == Login::member) {
     // ASKING tests for a Cluster: every other server refuses it, and its effect ends with the next command.
     // HELLO tells the same to a user who may not send ASKING.
     words.add({"ASKING"});
-    owed.push_back(Asked::member);
+    owed_.push_back(Asked::member);
     words.add({"HELLO", "2", "SETNAME", "klock"});
   } else {
     words.add({"CLIENT", "SETNAME", "klock"});
   }
-  owed.push_back(Asked::set_name);
+  owed_.push_back(Asked::set_name);
   if (login == Login::master) {
     words.add({"ROLE"});
-    owed.push_back(Asked::role);
+    owed_.push_back(Asked::role);
   } else if (login == Login::asking) {
     words.add({"ASKING"});
-    owed.push_back(Asked::member);
+    owed_.push_back(Asked::member);
   }
-  connection->login_ = words.bytes();
-  return connection;
+  login_ = words.bytes();
 }
 
 void Connection::check_role(const RoleCheck& check, std::string_view probe_key) {

@@ -107,8 +107,13 @@ class Connection {
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
+  // Makes this connection act like a new one from open(), but without AUTH and SELECT. Returns false if the
+  // server has hung up. Does not block. Precondition: !owes_reply().
+  bool reuse(Login login);
+  const std::string& endpoint() const { return endpoint_; }  // see describe_endpoint()
+
   // Adds the role check to the login, with a probe unless `probe_key` is empty. Precondition: nothing has
-  // been written.
+  // been written since open() or reuse().
   void check_role(const RoleCheck& check, std::string_view probe_key);
   // Adds a probe (role_check.hpp) to `out`. If the answer shows that the server may be out of date, receive()
   // returns a fault.
@@ -137,7 +142,9 @@ class Connection {
   bool subscribed() const { return subscribed_; }
 
  private:
-  Connection(std::unique_ptr<Stream> stream, Login kind) : stream_(std::move(stream)), kind_(kind) {}
+  Connection(std::unique_ptr<Stream> stream, std::string endpoint)
+      : stream_(std::move(stream)), endpoint_(std::move(endpoint)) {}
+  void prepare_login(Login login);
   Io<Reply> read_reply(Instant deadline, Interrupt interrupt);
   Io<void> write_after_login(const Pipeline& commands, Instant anyway_at, Instant deadline,
                              Interrupt interrupt);
@@ -146,7 +153,8 @@ class Connection {
   Io<void> read_role(const Reply& reply);
 
   const std::unique_ptr<Stream> stream_;
-  const Login kind_;
+  const std::string endpoint_;
+  Login kind_ = Login::plain;
   std::function<void(const Error&)> on_stale_read_;
   bool redirects_ = false;  // the server has turned out to be part of a Cluster
   ReplyReader reader_;

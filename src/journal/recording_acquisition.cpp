@@ -35,9 +35,9 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
 
 Result<Attempt> RecordingAcquisition::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   auto attempt = inner_->attempt(enqueue, deadline, interrupt);
-  if (!attempt || grant_) return attempt;
+  if (!attempt) return attempt;
   if (const auto* lease = std::get_if<Lease>(&*attempt)) {
-    on_lease(*lease);
+    if (!grant_ || grant_->lease.fence != lease->fence) on_lease(*lease);
   } else if (std::holds_alternative<Completed>(*attempt)) {
     record_no_lock({EventKind::skipped});
   } else if (const auto* busy = std::get_if<Busy>(&*attempt)) {

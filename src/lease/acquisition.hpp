@@ -51,7 +51,7 @@ class Acquisition {
   // of Claim::once is checked in the same atomic step. Errors: unreachable (LOADING and the like are retried
   // until `deadline`), refused, protocol, system, unsafe (Claim::wait_replicas; the lock is released again),
   // config (the lock is held with a different Claim::slots, or an ancestor holds it shared and we want it
-  // exclusively).
+  // exclusively). An attempt after a Lease renews that hold, or starts anew if the hold has ended.
   virtual Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) = 0;
 
   // After Busy with `enqueue`: blocks until another attempt() may succeed.

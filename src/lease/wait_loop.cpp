@@ -46,18 +46,13 @@ class Wait {
         if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
         continue;
       }
+      has_late_grant_ = policy_.await_marker && is_late_grant(*attempt, sent);
       if (!std::holds_alternative<Interrupted>(*attempt)) on_answer(BootClock::now() - sent);
+      if (has_late_grant_) continue;  // the next attempt renews the hold, unless the marker has come
       if (const auto* lease = std::get_if<Lease>(&*attempt)) return AcquireResult(*lease);
       if (std::holds_alternative<Interrupted>(*attempt)) return give_up(Interrupted{});
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
-      const bool is_first = !busy_;
-      busy_ = std::get<Busy>(std::move(*attempt));
-      if (busy_->pause) return give_up(*busy_);
-      if (is_first && has_awaited_release()) continue;
-      pauses_.restart();
-      if (auto end = after_busy()) return std::move(*end);
-      if (policy_.on_wait) policy_.on_wait(*busy_);
-      if (auto end = sleep()) return std::move(*end);
+      if (auto end = on_busy(std::get<Busy>(std::move(*attempt)), sent)) return std::move(*end);
     }
   }
 
@@ -69,10 +64,35 @@ class Wait {
     return !policy_.wait && policy_.await_release && policy_.await_release(*busy_);
   }
   bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
+  bool waits_out_errors() const { return busy_ || (policy_.waits_for_store && policy_.wait); }
+
+  // A stall that ends before our request times out is an outage too. If the holder's lease has run out, the
+  // stall may have begun long before the request, so any delay counts.
+  bool is_late_grant(const Attempt& attempt, Instant sent) const {
+    const auto* const lease = std::get_if<Lease>(&attempt);
+    const Instant now = BootClock::now();
+    const auto left = busy_ && busy_->holder ? busy_->holder->expires_in : std::nullopt;
+    const bool has_expired = left && std::chrono::ceil<Milliseconds>(now - busy_at_) >= *left;
+    return lease != nullptr && !lease->joined && waits_out_errors() &&
+           now > sent + request_time_ + (has_expired ? Duration() : k_least_stall);
+  }
 
   Result<AcquireResult> give_up(AcquireResult outcome) {
     acquisition_.cancel(end_, BootClock::now() + request_time_);
     return outcome;
+  }
+
+  // Takes the answer to the attempt of the time `sent`. Returns like sleep().
+  End on_busy(Busy busy, Instant sent) {
+    const bool is_first = !busy_;
+    busy_at_ = sent;
+    busy_ = std::move(busy);
+    if (busy_->pause) return give_up(*busy_);
+    if (is_first && has_awaited_release()) return std::nullopt;
+    pauses_.restart();
+    if (auto end = after_busy()) return end;
+    if (policy_.on_wait) policy_.on_wait(*busy_);
+    return sleep();
   }
 
   // Returns the result if the answer in `busy_` ends the wait.
@@ -139,7 +159,7 @@ class Wait {
   }
 
   End leave_time_to_mark() {
-    while (away_since_ && policy_.await_marker) {
+    while ((away_since_ || has_late_grant_) && policy_.await_marker) {
       const Instant deadline = policy_.request_deadline(request_time_);
       Status waited = policy_.await_marker(deadline, interrupt_);
       if (is_raised(interrupt_)) return give_up(Interrupted{});
@@ -170,11 +190,10 @@ class Wait {
   // has been unreachable for WaitPolicy::reconnect.
   End after_error(Duration cancel_time) {
     end_ = {EventKind::gave_up, error_.what};
-    const bool waits = busy_ || (policy_.waits_for_store && policy_.wait);
     const Instant now = BootClock::now();
     const bool away_too_long =
         away_since_ && !policy_.waits_for_store && now - *away_since_ >= policy_.reconnect;
-    if (!waits || away_too_long || now >= policy_.limit || !is_transient(error_.kind)) {
+    if (!waits_out_errors() || away_too_long || now >= policy_.limit || !is_transient(error_.kind)) {
       acquisition_.cancel(end_, now + cancel_time);
       return Result<AcquireResult>(Unexpected(std::move(error_)));
     }
@@ -217,6 +236,8 @@ class Wait {
   WaitEnd end_;               // what the log is to say if we leave the queue
   std::optional<Busy> busy_;  // the latest Busy answer; nullopt before the first
   std::optional<Instant> away_since_;
+  Instant busy_at_{};  // when the attempt for `busy_` was sent
+  bool has_late_grant_ = false;
   bool has_failed_ = false;                       // an attempt has failed since the last answer
   Duration request_time_ = k_least_request_time;  // the time that a request gets even past the limit
   Error error_{ErrorKind::internal, {}};          // why the store is unreachable

@@ -51,8 +51,9 @@ struct WaitPolicy {
   std::function<Result<bool>(Instant deadline, Interrupt interrupt)> is_free = {};
   Duration reclaim_time{};
 
-  // Set with --once, and called before each attempt during an outage. Fails while the store is away. Then
-  // blocks while a run whose lease has ended in the outage may still write its marker.
+  // Set with --once. Called before each attempt during an outage, and after a stalled store has granted the
+  // lock. Fails while the store is away. Then blocks while a run whose lease has ended in the outage may
+  // still write its marker.
   std::function<Status(Instant deadline, Interrupt interrupt)> await_marker = {};
 
   // Called when the lock is found busy. Returns true if our own caller holds the lock, so that we would wait

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: MIT
 """No work twice, and no waiter asleep, after the store was away or has forgotten everything."""
+import json
 import signal
 
 import pytest
-from support.proc import SLOW, wait_until
+from support.plain_user import WITHOUT_SCRIPTS, without_scripts
+from support.proc import SLOW, holds_for, wait_until
 from support.records import story
-from support.runner import let_go
+from support.runner import SHORT_LEASE, let_go
+from support.servers import CountingProxy
 
 NIGHTLY = ["--once", "today", "--if-unavailable", "wait"]
 UNTIL_GO = "until [ -e go ]; do sleep 0.02; done"
@@ -36,6 +39,39 @@ def test_a_success_during_a_long_outage_is_not_repeated(request, make_klock, kin
     assert job.wait() == 0 and "is set now" in job.err
     assert [(run.wait(20), run.out) for run in (waiter, newcomer)] == [(0, "")] * 2
     assert klock.is_free("n") and story(klock) == ["ok", "exit 0"]
+
+
+@deep
+@pytest.mark.parametrize("kind, is_queued, status", [("redis", True, 0), ("redis", False, 0), ("plain", True, 0), ("postgres", True, 0),
+                                                     ("redis", True, 3), ("postgres", True, 3)])
+def test_a_lock_that_is_granted_late_repeats_only_failed_work(request, make_redis, make_klock, tmp_path, kind, is_queued, status):
+    """The waiter's request stalls without a timeout, and reaches the server before the mark."""
+    server = request.getfixturevalue(kind) if kind == "postgres" else make_redis(*WITHOUT_SCRIPTS)
+    url = without_scripts(server) if kind == "plain" else server.url
+    klock, audit = make_klock(server.url), tmp_path / "audit"
+    with CountingProxy(server) as to_job, CountingProxy(server) as to_waiter:
+        def through(proxy):
+            return make_klock(url.replace(f":{server.port}", f":{proxy.port}"))
+
+        first = through(to_job)
+        job = start_job(first, then=f"exit {status}")
+        if not is_queued:
+            to_waiter.left = 0
+        waiter = through(to_waiter).start("run", *NIGHTLY, "--store-timeout", "60", *SHORT_LEASE, "--audit-file", audit,
+                                          "n", "echo", "again")
+        wait_until(lambda: to_waiter.holds.is_set() or audit.exists(), what="the waiter has asked")
+        to_job.left = to_waiter.left = 0
+        first.let("go")
+        wait_until(lambda: "not be confirmed" in job.err and klock.is_free("n") and to_waiter.holds.is_set(), 10, "the lease is over")
+        assert holds_for(lambda: "waiting for it" not in waiter.err, SLOW)
+        to_waiter.go_on.set()
+        wait_until(lambda: waiter.out or not klock.is_free("n"), what="the waiter has the lock")
+        to_job.go_on.set()
+        assert (job.wait(), waiter.wait(20), waiter.out) == (status, 0, "again\n" if status else "")
+    events = [json.loads(line)["event"] for line in audit.read_text().splitlines()]
+    assert (events.count("acquired"), events[-1]) == ((1, "released") if status else (0, "skipped"))
+    assert klock.is_free("n") and story(klock)[0] == "ok"
+    assert klock.run("log", "--json").out.count('"expired"') <= 1, "the waiter has kept its lease"
 
 
 def test_a_server_that_returns_empty_gets_the_mark(on_redis, redis):

@@ -303,7 +303,10 @@ void Guard::forward_once(int signal, bool direct) {
   Forwarded& last = forwarded_.at(static_cast<std::size_t>(signal));
   const bool is_duplicate = direct != last.direct && now < last.duplicate_until;
   last = {is_duplicate ? Instant{} : now + k_duplicate_window, direct};
-  if (asks_to_end(signal)) all_.spare_services(false);
+  if (asks_to_end(signal)) {
+    shared_.passed_on = signal;
+    all_.spare_services(false);
+  }
   if (!is_duplicate) forward(signal);
 }
 
@@ -336,6 +339,7 @@ void Guard::leave() {
   stderr_.reset();
   label_.reset();
   holds_.clear();
+  if (shared_.passed_on != 0) raise(shared_.passed_on);
   if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_, shared_.deadline());
   _exit(0);
 }
@@ -347,7 +351,11 @@ void Guard::supervise_command() {
   set_kill_time(now);
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
-  if (BootClock::now() >= kill_due()) killing_ = true;  // not `now`: begin_stop() has taken time
+  if (!killing_ && BootClock::now() >= kill_due()) {  // not `now`: begin_stop() has taken time
+    killing_ = true;
+    shared_.needed_kill =
+        cause_ == StopCause::none && shared_.passed_on != 0 && (!command_dead_ || all_.alive());
+  }
   if (killing_ && is_lock_going(now)) all_.include_inner_runs();
   if (killing_)
     report_refusal(all_.end_with(SIGKILL), SIGKILL);  // repeated, as a process may have forked meanwhile

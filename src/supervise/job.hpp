@@ -59,6 +59,7 @@ struct JobOptions {
   std::function<Fd()> make_label;
   // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
   // `started` is true if the command itself was started, and not only its check. `deadline` is the lease's.
+  // If klock or the guard has received an ending signal, that signal is blocked and pending.
   std::function<void(bool started, Instant deadline)> on_klock_gone;
   // The guard calls this when a stop has ended the command but not all its descendants, while the klock
   // process lives, which may be frozen or blocked. The function stops further processes, and kills them by
@@ -86,6 +87,12 @@ enum class Leftover : std::int32_t {
   missed      // a stop or an ending signal has not reached them; they may be daemons
 };
 
+// The last HUP, INT, QUIT or TERM that klock or the guard has received and passed on to the command.
+struct PassedOn {
+  int signal = 0;
+  bool needed_kill = false;  // processes were left after `kill_after`, and have got SIGKILL
+};
+
 struct CommandStarted {
   pid_t pid;
 };
@@ -96,6 +103,7 @@ struct CommandEnded {
   std::optional<int> wait_status;  // nullopt: the command was never started
   StopCause stopped;
   Leftover leftover = Leftover::none;
+  PassedOn passed_on = {};
 };  // The command and all processes that had to end with it are dead. The last event of this start().
 using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 

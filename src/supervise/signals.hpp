@@ -50,6 +50,8 @@ bool ends_waiting(int signal);
 
 // True for HUP, INT, QUIT and TERM, whose sender wants the command to end.
 bool asks_to_end(int signal);
+// A descriptor that is readable while one of these four signals is blocked and pending. Invalid on failure.
+Fd open_ending_signals();
 
 // The signal that has ended a process with this wait status, or 0. A shell passes the death of its last
 // command on as the status 128 + N, which counts too for the signals that people send to end a job.

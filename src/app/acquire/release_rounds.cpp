@@ -22,11 +22,23 @@ bool needs_another_round(const Result<ReleaseResult>& released, Instant until, I
   return !released && until < limit && (is_transient(released.error().kind) || BootClock::now() >= until);
 }
 
-void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why) {
-  release_in_rounds(holds.size(), limit, [&](std::size_t index, Instant until) {
+Result<ReleaseResult> ReleaseCutoff::release(Hold& hold, const HoldEnd& how, Instant deadline) const {
+  if (deadline <= time) return hold.release(how, deadline, {});
+  if (BootClock::now() < time) {
+    auto released = hold.release(how, time, {});
+    if (!needs_another_round(released, time, deadline)) return released;
+    sleep_until(time, {});
+  }
+  if (is_raised(signal)) return ReleaseResult{Released::interrupted};
+  return hold.release(how, deadline, signal);
+}
+
+void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why,
+                    const ReleaseCutoff& cutoff) {
+  release_in_rounds(holds.size(), std::min(limit, cutoff.time), [&](std::size_t index, Instant until) {
     Hold& hold = *holds[holds.size() - 1 - index];
-    return !needs_another_round(hold.release({EventKind::gave_up, why}, std::min(until, limit), {}), until,
-                                limit);
+    const auto released = cutoff.release(hold, {EventKind::gave_up, why}, std::min(until, limit));
+    return !needs_another_round(released, until, limit);
   });
 }
 

@@ -22,8 +22,18 @@ void release_in_rounds(std::size_t count, Instant limit,
 // its round's deadline `until` was earlier than the overall `limit`.
 bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit);
 
+// Ends the release of a guard or keeper that is asked to end, as at a shutdown.
+struct ReleaseCutoff {
+  Interrupt signal = {};   // raised by an ending signal
+  Instant time = k_never;  // the signal has no effect before this time
+
+  // Hold::release() for one round. The status is `interrupted` once the signal has had its effect.
+  Result<ReleaseResult> release(Hold& hold, const HoldEnd& how, Instant deadline) const;
+};
+
 // Releases unused holds, the last one first; `why` is for the log. Blocks until `limit` at most. Best effort:
 // a hold that can't be released ends with its lease.
-void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why);
+void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why,
+                    const ReleaseCutoff& cutoff = {});
 
 }  // namespace klock

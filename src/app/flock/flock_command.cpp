@@ -55,7 +55,7 @@ void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
   lock.lease.deadline = limit;
   release_locks(run, work);
   lock.lease.deadline = lease_end;
-  if (!run.fallback.is_locked() || run.outcome.is_free() || lock.lease.joined) return;
+  if (!run.fallback.is_locked() || run.outcome.is_free() || lock.lease.joined || work.is_signalled) return;
   invocation.close_file();
   release_in_background(lock, work.end);
 }

@@ -189,8 +189,9 @@ class Keeper {
     // process that adopts orphans.
     const bool is_manager = sender ? is_init(*sender) || sender->name == k_guard_name
                                    : sender_pid != 0 && (sender_pid == 1 || sender_pid == getppid());
-    if (is_in_service_ && is_manager) return;
     const bool is_from_klock = sender && is_klock(*sender);
+    is_signalled_ |= !is_from_klock;
+    if (is_in_service_ && is_manager) return;
     if (!is_from_klock && work_.is_ending()) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
@@ -331,9 +332,12 @@ class Keeper {
     const EndedHold hold{options_.claim, options_.lease, BootClock::now()};
     Result<ReleaseResult> released;
     int tries = 0;
+    if (!terminate_) terminate_ = open_terminate();
+    const ReleaseCutoff cutoff{Interrupt{terminate_.get()}, store_deadline(settings_)};
+    if (is_signalled_) limit = std::min(limit, cutoff.time);
     release_in_rounds(1, limit, [&](std::size_t, Instant until) {
       ++tries;
-      released = options_.hold.release(how, std::min(until, limit), {});
+      released = cutoff.release(options_.hold, how, std::min(until, limit));
       if (!released && !stop_) stderr_.keep_pipe_of(0);  // further rounds may take many seconds
       return !needs_another_round(released, until, limit);
     });
@@ -414,6 +418,7 @@ class Keeper {
   bool lost_ = false;           // the renewer has reported the hold as lost (by the store or the deadline)
   bool expired_ = false;        // no renewal came before stop_time(), so we have begun the stop
   bool is_blind_ = false;       // the stop may have missed processes, so the hold does not end cleanly
+  bool is_signalled_ = false;   // SIGTERM has come, and not from `klock release`
   bool is_in_service_ = false;  // a service manager that stops us stops the script too
   bool is_release_awaited_ = false;  // the work has asked for the release during a stop
   std::set<Notice> told_;

@@ -120,12 +120,18 @@ void release_in_guard(Run& run, bool started) {
     holds.push_back(attached.emplace_back(run.context().store->attach(claim)).get());
     static_cast<void>(holds.back()->set_command_started(started));
   }
-  release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason);
+  const Fd signals = open_ending_signals();
+  release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason,
+                 {Interrupt{signals.get()}, store_deadline(run.settings)});
 }
 
 void report_work(Run& run, const Work& work) {
   RunOutcome& outcome = run.outcome;
   const auto tell = run.teller(work.end.lock.empty() ? outcome.report.name : work.end.lock);
+  if (const PassedOn& passed_on = work.end.passed_on; passed_on.needed_kill)
+    tell("the job had not ended in time after SIG" + signal_name(passed_on.signal) +
+             ", so klock has sent SIGKILL",
+         "give it more time with -k");
   if (work.answer)
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else

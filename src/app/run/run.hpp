@@ -59,7 +59,8 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
 Result<bool> plan_run(Run& run);
 
 // Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
-// arranges for this call. `started` says whether the command was started. Blocks for ten seconds at most.
+// arranges for this call. `started` says whether the command was started. Blocks for ten seconds at most,
+// and after an ending signal for no more than --store-timeout.
 void release_in_guard(Run& run, bool started);
 
 // What `klock flock` does differently while it waits.
@@ -78,6 +79,8 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options = {});
 struct Work {
   JobOutcome end;
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
+  // An ending signal has come during the work, or a signal has ended the release.
+  bool is_signalled = end.asked_to_end != 0 || end.passed_on.signal != 0;
 };
 
 // Runs the check of --unless, if there is one, and then the command, unless the check's answer forbids that.
@@ -88,7 +91,7 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 // Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
 // permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
 // during the release is added to `work`. With --if-unavailable wait, then waits to write the marker of
-// --once.
+// --once. With Work::is_signalled, a release that writes no marker gets --store-timeout at most.
 void release_locks(Run& run, Work& work);
 
 // Decides the outcome and the exit status, and prints what the user has to know.

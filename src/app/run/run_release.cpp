@@ -32,11 +32,12 @@ Instant limit_for_late_marker(const Run& run, const JobOutcome& job) {
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  Release(Run& run, const JobOutcome& job)
+  Release(Run& run, const JobOutcome& job, Instant limit)
       : context_(run.context()),
         signals_(run.signals),
         claims_(run.plan.claims),
-        marker_limit_(limit_for_late_marker(run, job)) {}
+        marker_limit_(limit_for_late_marker(run, job)),
+        limit_(limit) {}
 
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
@@ -53,6 +54,8 @@ class Release {
   // Returns whether it has written the marker.
   bool write_owed_marker(const HeldLock& lock);
 
+  bool has_given_up() const { return given_up_; }
+
  private:
   bool may_mark_late() const { return !given_up_ && BootClock::now() < marker_limit_; }
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
@@ -67,6 +70,7 @@ class Release {
   SignalReader& signals_;
   const std::vector<Claim>& claims_;
   const Instant marker_limit_;
+  const Instant limit_;  // for a release that writes no marker
   bool owes_marker_ = false;
   const Instant begun_ = BootClock::now();
   std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
@@ -85,9 +89,11 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     return End::unknown;
   }
   const Instant now = BootClock::now();
+  const Instant limit = lock.lease.deadline == k_never
+                            ? now + k_unleased_time
+                            : std::min(lock.lease.deadline, complete ? k_never : limit_);
   std::string& trouble = failures_[&lock];
-  if (!trouble.empty() && (given_up_ || now >= lock.lease.deadline))
-    return unconfirmed(lock, complete, trouble);
+  if (!trouble.empty() && (given_up_ || now >= limit)) return unconfirmed(lock, complete, trouble);
   if (now >= lock.lease.deadline) {
     constexpr char k_ended[] = "the lease ended by itself before the release";
     lock.hold->release_as_lost(k_ended);
@@ -95,7 +101,6 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     if (complete) context_.say.tell(about(lock.name, k_ended, context_.store->describe(), k_doubtful_mark));
     return complete ? End::unknown : ends(End::unknown, k_ended);
   }
-  const Instant limit = lock.lease.deadline == k_never ? now + k_unleased_time : lock.lease.deadline;
   const Instant deadline = std::min(until, limit);
   for (;;) {
     const Interrupt interrupt{signals_.fd()};
@@ -209,6 +214,8 @@ void release_locks(Run& run, Work& work) {
   LockSet& locks = *run.locks;
   JobOutcome& job = work.end;
   if (run.request.replace) excuse_if_replaced(locks, job, Interrupt{run.signals.fd()});
+  // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
+  const Instant limit = work.is_signalled ? store_deadline(run.settings) : k_never;
   const bool completed =
       !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done
@@ -220,10 +227,10 @@ void release_locks(Run& run, Work& work) {
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
   const Instant ended = BootClock::now();
-  Release release(run, job);
+  Release release(run, job, limit);
   bool any_lost = false;
   bool all_free = true;
-  release_in_rounds(order.size(), locks.deadline(), [&](std::size_t index, Instant until) {
+  release_in_rounds(order.size(), std::min(limit, locks.deadline()), [&](std::size_t index, Instant until) {
     HeldLock& lock = *order[index];
     const HoldEnd how{.kind = EventKind::released,
                       .reason = reason,
@@ -237,6 +244,7 @@ void release_locks(Run& run, Work& work) {
   });
   if (!any_lost && release.write_owed_marker(locks.first()) && result_of(job) == RunResult::succeeded)
     record_late_success(run, ended);
+  work.is_signalled |= release.has_given_up();
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();
 }

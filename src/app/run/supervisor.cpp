@@ -281,6 +281,7 @@ Result<bool> Supervisor::on_job_event() {
       end_.wait_status = ended->wait_status;
       end_.stopped = ended->stopped;
       end_.leftover = ended->leftover;
+      end_.passed_on = ended->passed_on;
       return true;
     }
   }

@@ -125,3 +125,7 @@ def test_run_is_the_remedy_for_such_a_daemon(fate, kernel):
 @pytest.mark.parametrize("script, expected", [("nohup ./p & sleep 1000 &", LIVES), ("./p & nohup tail --pid $! -s 0.05 -f job &", STOPPED)])
 def test_a_status_that_was_passed_on_stops_the_workers_beside_a_service(fate, form, script, expected):
     assert fate(form, f"{script} read x; exit 137", "end", "new") == expected
+
+
+def test_under_run_a_trap_that_exits_with_143_spares_an_awaited_step_under_nohup(fate):
+    assert fate("run", "trap 'exit 143' TERM; nohup ./p & wait", "TERM", "new") == LIVES

@@ -59,9 +59,11 @@ foreach(section 1 5 7)
   endif()
 endforeach()
 install(DIRECTORY ${packaging}/examples DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/klock)
+install(FILES ${packaging}/tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME klock.conf)
+configure_file(${packaging}/after-install.cmake.in ${packed}/after-install.cmake @ONLY)
+install(SCRIPT ${packed}/after-install.cmake)
 install(FILES ${packaging}/copyright ${packed}/changelog.gz DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/klock)
 install(FILES ${packaging}/klock.toml DESTINATION /etc/klock COMPONENT system EXCLUDE_FROM_ALL)
-install(FILES ${packaging}/tmpfiles.conf DESTINATION /usr/lib/tmpfiles.d RENAME klock.conf COMPONENT system EXCLUDE_FROM_ALL)
 install(FILES ${packed}/changelog.Debian.gz DESTINATION /usr/share/doc/klock COMPONENT debian EXCLUDE_FROM_ALL)
 # Debian leaves the directory of the others to its administrators.
 install(FILES ${PROJECT_SOURCE_DIR}/completions/_klock DESTINATION /usr/share/zsh/vendor-completions
@@ -101,8 +103,7 @@ string(REPLACE "\n.\n" "\n\n" CPACK_RPM_PACKAGE_DESCRIPTION "${CPACK_PACKAGE_DES
 set(CPACK_RPM_PACKAGE_AUTOREQ OFF)
 set(CPACK_RPM_PACKAGE_RELOCATABLE OFF)
 set(CPACK_RPM_SPEC_MORE_DEFINE "%define _build_id_links none")
-# Without a word of ours cpack calls each file with an absolute place a configuration file.
-set(CPACK_RPM_USER_FILELIST "%config(noreplace) /etc/klock/klock.toml" "%attr(644,root,root) /usr/lib/tmpfiles.d/klock.conf")
+set(CPACK_RPM_USER_FILELIST "%config(noreplace) /etc/klock/klock.toml")
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${packaging}/rpm-post)
 set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION /etc /usr/lib/tmpfiles.d /usr/share/man /usr/share/man/man1
     /usr/share/man/man5 /usr/share/man/man7 /usr/share/bash-completion

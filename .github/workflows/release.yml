@@ -22,8 +22,6 @@ jobs:
     container: debian:12
     steps:
       - uses: actions/checkout@v7
-      - run: packaging/install-packages build
-      - run: apt-get -q -y install --no-install-recommends file openssl python3-redis redis-server rpm valgrind
       - run: packaging/make-packages build/packages
       - name: The tag names this version
         run: test "$(build/release/klock --version)" = "klock ${GITHUB_REF_NAME#v}"

@@ -137,6 +137,33 @@ def test_packages_are_made_without_an_order_of_sections(system):
         assert "stay unordered" in ran.stderr and ran.stdout.endswith("packed\n")
 
 
+def test_without_apt_and_rpm_the_other_packages_are_made(system):
+    system.remove("rpmbuild", "ninja")
+    system.quickstart()
+    assert "no RPM is made" in system.run("packaging/make-packages", "out").stderr
+    deb, tarball = sorted((system.top / "out").iterdir(), key=lambda path: path.suffix)
+    assert deb.suffix == ".deb"
+    assert said_by("tar", "-xOf", tarball, "--wildcards", "*.service").count("\nExecStart=klock run ") == 2
+
+
+def test_make_packages_asks_for_rpm_but_not_for_the_packages_of_the_tests(system):
+    system.remove("lowdown")
+    named = set(system.run("packaging/make-packages", "out", status=1).stderr.split())
+    assert {"cmake", "rpm", "valgrind"} <= named and "postgresql" not in named
+
+
+@pytest.mark.parametrize("options, prefix", [([], "/usr/local"), (["--prefix", "/opt/klock"], "/opt/klock")])
+def test_the_installed_units_need_only_what_is_installed(system, options, prefix):
+    system.quickstart()
+    system.env["DESTDIR"] = f"{system.top}/root"
+    system.run("cmake", "--install", "build/release", *options)
+    installed = system.top / f"root{prefix}"
+    assert "d /run/lock/klock.all " in (installed / "lib/tmpfiles.d/klock.conf").read_text()
+    for name in "report", "hardened":
+        unit = (installed / f"share/doc/klock/examples/klock-{name}.service").read_text()
+        assert f"\nExecStart={prefix}/bin/klock run " in unit and "KLOCK_CONFIG" not in unit
+
+
 def test_the_plain_build_needs_no_further_tools_and_obeys_a_packager(system):
     def flags(*options):
         system.run("cmake", "-B", "build", "-DCMAKE_IGNORE_PATH=/usr/bin;/bin;/usr/local/bin", *options)

@@ -111,9 +111,12 @@ Finding judge_persistence(const ServerFacts& facts) {
   const Text save = facts.setting("save");
   if (save && !save->empty())
     return {Severity::warning, "persistence",
-            "snapshots only: a crash loses the locks taken since the last snapshot", remedy};
+            "snapshots only: a crash loses the locks, marks, pauses and expectations since the last snapshot",
+            remedy};
   return {Severity::warning, "persistence",
-          std::string(save ? "none" : "no append-only file") + ": a restart may lose held locks", remedy};
+          std::string(save ? "none" : "no append-only file") +
+              ": a restart may lose held locks, marks, pauses and expectations",
+          remedy};
 }
 
 Number most_memory(const ServerFacts& facts) {

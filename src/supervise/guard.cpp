@@ -181,8 +181,8 @@ void Guard::set_up() {
   socket_ = above_stdio(std::move(socket_));
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
     if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
-    sigset_t heard = only(SIGCHLD);
-    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, k_hurry_signal}) sigaddset(&heard, signal);
+    sigset_t heard = ending_signals();
+    for (const int signal : {SIGCHLD, k_hurry_signal}) sigaddset(&heard, signal);
     signals_ = above_stdio(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = above_stdio(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }

@@ -124,10 +124,15 @@ bool asks_to_end(int signal) {
   return signal == SIGHUP || signal == SIGINT || signal == SIGQUIT || signal == SIGTERM;
 }
 
-Fd open_ending_signals() {
+sigset_t ending_signals() {
   sigset_t ending;
   sigemptyset(&ending);
   for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) sigaddset(&ending, signal);
+  return ending;
+}
+
+Fd open_ending_signals() {
+  const sigset_t ending = ending_signals();
   return Fd(signalfd(-1, &ending, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 

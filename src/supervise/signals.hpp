@@ -50,6 +50,7 @@ bool ends_waiting(int signal);
 
 // True for HUP, INT, QUIT and TERM, whose sender wants the command to end.
 bool asks_to_end(int signal);
+sigset_t ending_signals();
 // A descriptor that is readable while one of these four signals is blocked and pending. Invalid on failure.
 Fd open_ending_signals();
 

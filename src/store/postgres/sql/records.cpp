@@ -265,7 +265,7 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
   Values values;
   std::string locks = "SELECT lock FROM klock.entries WHERE prefix = " + values(stored_key(prefix));
   locks += selection == Selection::in_use ? " AND expires_us > " : " AND expires_us < ";
-  locks += std::string("(SELECT ") + k_now_us + ")";
+  locks += now_us_subquery();
   if (selection == Selection::expired) locks += R"( AND data NOT LIKE '{"state":"cooldown"%')";
   if (selection == Selection::abandoned) locks += " - 3600000000 ORDER BY random() LIMIT 500";
   // With IN, the planner may choose a nested loop that repeats the search for each entry.
@@ -277,8 +277,8 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
 }
 
 Result<std::size_t> count_locks_in_use(Database& database, Limits limits) {
-  const std::string sql = "SELECT count(DISTINCT lock) FROM klock.entries WHERE expires_us > (SELECT ";
-  KLOCK_TRY(snapshot, database.read({sql + k_now_us + ")"}, limits));
+  const std::string sql = "SELECT count(DISTINCT lock) FROM klock.entries WHERE expires_us > ";
+  KLOCK_TRY(snapshot, database.read({sql + now_us_subquery()}, limits));
   return snapshot.rows.empty() ? 0 : static_cast<std::size_t>(number_at(snapshot.rows.front(), 0));
 }
 

@@ -13,6 +13,10 @@ inline constexpr int k_schema_version = 1;
 
 // An SQL expression: the time at which the server has received the request.
 inline constexpr char k_now_us[] = "(extract(epoch FROM statement_timestamp()) * 1000000)::bigint";
+// The same for a scan. The server evaluates a subquery once, and a plain expression for each row.
+inline std::string now_us_subquery() {
+  return std::string("(SELECT ") + k_now_us + ")";
+}
 
 // An SQL expression: whether new tables are published to a subscriber. A subscriber that lacks a published
 // table stops replicating at the first change to that table.

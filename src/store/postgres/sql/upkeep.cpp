@@ -14,9 +14,8 @@ constexpr Time k_unused_lock_life = k_day;
 // What a prefix has stored is deleted once nobody has used the prefix for longer than a yearly job pauses.
 constexpr Time k_unused_prefix_life = 400 * k_day;
 
-// The server evaluates a subquery once, and a plain expression for each row.
 std::string older_than(Time age) {
-  return std::string(" < (SELECT ") + k_now_us + " - " + std::to_string(age.count()) + ")";
+  return " < " + now_us_subquery() + " - " + std::to_string(age.count());
 }
 
 std::string delete_from(const std::string& table, const std::string& condition) {

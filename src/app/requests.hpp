@@ -35,7 +35,9 @@ struct RunRequest : LockRequest {
   std::optional<std::string> shell_command;  // -c: a command line for the shell, in place of `command`
   bool latest = false;                       // --latest or --replace
   bool replace = false;
-  std::optional<Duration> expect = {};  // see JobRef
+  std::optional<Duration> expect = {};     // see JobRef
+  std::optional<std::string> job = {};     // --job, checked and in its normal spelling
+  std::optional<std::string> output = {};  // --output
   bool dry_run = false;
   bool json = false;  // for the report of --dry-run
 };
@@ -97,14 +99,16 @@ struct JobsRequest {
   RawValues flags;
   enum class What { table, json, prometheus, names, check, forget } what = What::table;
   std::vector<std::string> patterns;  // empty: all jobs; for `forget`, one name
+  bool only_failed = false;
 };
 
 // `klock pause`, and `klock resume` without `time`.
 struct PauseRequest {
   RawValues flags;
-  std::string name;
-  std::optional<std::string> key;
+  std::vector<std::string> names;  // or patterns; at least one
+  std::optional<std::string> key;  // only with exactly one name
   Duration time{};
+  std::optional<Duration> wait = {};  // -w
 };
 
 // `klock watch`: a live screen, or with `once` a single snapshot of it.

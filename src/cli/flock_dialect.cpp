@@ -109,10 +109,7 @@ Result<FlockRequest> flock_request(const ParsedWords& words) {
   for (const GivenOption& given : words.options) KLOCK_CHECK(take_flock_option(given, request));
   if (is_given(words, "nonblocking") || is_given(words, "nb")) request.wait = Duration::zero();
   KLOCK_CHECK(take_flock_operands(words, request));
-  KLOCK_TRY(expect, duration_of(words, "expect"));
-  request.expect = expect;
-  if (expect && request.command.empty() && !request.shell_command)
-    return usage_error("--expect needs a command, whose status tells of the success");
+  KLOCK_CHECK(add_job_options(words, request));
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
   if (request.dry_run && request.unlock) return usage_error("--dry-run does not go with --unlock");

@@ -78,6 +78,22 @@ Status check_not_both(const ParsedWords& words, std::string_view one, std::strin
                      " contradict each other");
 }
 
+Status add_job_options(const ParsedWords& words, RunRequest& request) {
+  for (const std::string option : {"expect", "job", "output"})
+    if (is_given(words, option) && request.command.empty() && !request.shell_command)
+      return usage_error("--" + option + " needs a command, whose status tells of the success");
+  KLOCK_TRY(expect, duration_of(words, "expect"));
+  request.expect = expect;
+  request.output = value_of(words, "output");
+  if (request.output == "") return usage_error("--output is empty");
+  if (const auto typed = value_of(words, "job")) {
+    const auto job = make_lock_name({}, *typed, {});
+    if (!job) return failure(ErrorKind::usage, "--job: " + job.error().what, job.error().hint);
+    request.job = job->name;
+  }
+  return {};
+}
+
 Status refuse_together(const ParsedWords& words, std::string_view one, std::string_view other,
                        std::string_view why) {
   if (!is_given(words, one) || !is_given(words, other)) return {};

@@ -39,6 +39,9 @@ Status add_mode(const ParsedWords& words, LockRequest& request);
 // Sets the request's items from --one-of, and refuses the options that do not go with it. Errors: usage.
 Status add_items(const ParsedWords& words, LockRequest& request);
 
+// Sets --expect, --job and --output, once the request has its command. Errors: usage.
+Status add_job_options(const ParsedWords& words, RunRequest& request);
+
 // Fails with a usage error that gives the reason `why` if the options `one` and `other` were both given.
 Status refuse_together(const ParsedWords& words, std::string_view one, std::string_view other,
                        std::string_view why);

@@ -106,11 +106,10 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
 Status add_job(const ParsedWords& words, RunRequest& request) {
   request.command = words.command;
   request.shell_command = value_of(words, {}, 'c');
-  KLOCK_TRY(expect, duration_of(words, "expect"));
-  request.expect = expect;
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
-  return check_command(request);
+  KLOCK_CHECK(check_command(request));
+  return add_job_options(words, request);
 }
 
 }  // namespace
@@ -211,7 +210,8 @@ Result<LogRequest> log_request(const ParsedWords& words) {
 Result<JobsRequest> jobs_request(const ParsedWords& words) {
   using What = JobsRequest::What;
   if (is_given(words, "key")) return usage_error("--key does not apply to jobs");
-  JobsRequest request{flags_of(words), What::table, words.operands};
+  JobsRequest request{flags_of(words), What::table, words.operands, is_given(words, "failed")};
+  for (const char* other : {"check", "forget"}) KLOCK_CHECK(check_not_both(words, "failed", other));
   const char* chosen = nullptr;
   for (const auto& [option, what] : {std::pair("json", What::json),
                                      {"prometheus", What::prometheus},
@@ -229,8 +229,17 @@ Result<JobsRequest> jobs_request(const ParsedWords& words) {
   return request;
 }
 
+Result<PauseRequest> resume_request(const ParsedWords& words) {
+  if (words.operands.empty()) return usage_error("the NAME or PATTERN is missing");
+  KLOCK_TRY(key, key_of(words));
+  if (key && words.operands.size() != 1) return usage_error("--key needs exactly one NAME");
+  return PauseRequest{flags_of(words), words.operands, std::move(key)};
+}
+
 Result<PauseRequest> pause_request(const ParsedWords& words) {
-  KLOCK_TRY(request, request_for_a_lock<PauseRequest>(words));
+  KLOCK_TRY(request, resume_request(words));
+  KLOCK_TRY(wait, duration_of(words, "wait"));
+  request.wait = wait;
   KLOCK_TRY(time, duration_of(words, "for"));
   request.time = time.value_or(Duration::zero());
   if (request.time <= Duration::zero()) return usage_error("pause needs a time above 0, as in --for 12h");

@@ -24,6 +24,7 @@ Result<WaitRequest> wait_request(const ParsedWords& words);
 Result<LogRequest> log_request(const ParsedWords& words);
 Result<JobsRequest> jobs_request(const ParsedWords& words);
 Result<PauseRequest> pause_request(const ParsedWords& words);
+Result<PauseRequest> resume_request(const ParsedWords& words);
 Result<StatsRequest> stats_request(const ParsedWords& words);
 Result<DoctorRequest> doctor_request(const ParsedWords& words);
 Result<std::string> completion_request(const ParsedWords& words);  // returns the text to print

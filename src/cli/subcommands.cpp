@@ -195,13 +195,13 @@ Exit status:
 
 constexpr std::string_view k_jobs_notes =
     R"(A job is a name under which run, or flock with a command, has run. Its state
-is paused, late (see run --expect), running, failed or ok. RECENT has the last
-results, the newest on the right: + is a success, and x a failure.
+is paused, late (see run --expect), running, failed, ok or new. RECENT has the
+last results, the newest on the right: + is a success, and x a failure.
 
 Exit status:
   0         done, also when there is nothing to show
-  1         with --check: a job is late, or none has an expectation;
-            with --forget: there is no such job
+  1         with --check: a job is late, or a PATTERN matches no job with
+            an expectation; with --forget: there is no such job
   64        usage
   69        store unreachable
   77, 78    store refused us, configuration wrong
@@ -209,13 +209,15 @@ Exit status:
 
 constexpr std::string_view k_pause_notes =
     R"(During a pause, run, acquire and flock give up as for a busy lock. The present
-holder goes on; force-release stops it.
+holder goes on; force-release stops it. A NAME with * is a pattern for the
+recorded jobs. A pattern never shortens or ends a pause that was made by name.
 
 Exit status:
   0         done
-  1         resume: the job was not paused
+  1         a pattern matches no job; resume: the job was not paused
   64        usage
   69        store unreachable
+  75        pause -w: a job still runs; the pauses stay
   77, 78    store refused us, configuration wrong
 )";
 
@@ -364,25 +366,30 @@ constexpr Syntax k_subcommands[] = {
      .usage = "[OPTIONS] [PATTERN...]",
      .summary = "show the last runs of every job, from all hosts",
      .examples = "  klock jobs                              which jobs ran, and which failed\n"
-                 "  klock jobs --check                      fail if a job is late\n",
+                 "  klock jobs --failed                     why they failed\n"
+                 "  klock jobs --check nightly              fail if it is late or missing\n",
      .notes = k_jobs_notes,
      .operands = {a_lock()},
      .operand_repeats = true,
      .perform = perform<jobs_request, jobs>},
     {.command = "pause",
-     .usage = "[OPTIONS] --for D NAME",
+     .usage = "[OPTIONS] --for D NAME...",
      .summary = "keep a job from starting for a while",
-     .examples = "  klock pause mailing --for 12h           not tonight\n",
+     .examples = "  klock pause mailing --for 12h           not tonight\n"
+                 "  klock pause '*' --for 2h -w 30m         all jobs, and wait for their end\n",
      .notes = k_pause_notes,
      .operands = {a_lock()},
+     .operand_repeats = true,
      .perform = perform<pause_request, pause_job>},
     {.command = "resume",
-     .usage = "[OPTIONS] NAME",
+     .usage = "[OPTIONS] NAME...",
      .summary = "end the pause of a job",
-     .examples = "  klock resume mailing                    let the job start again\n",
+     .examples = "  klock resume mailing                    let the job start again\n"
+                 "  klock resume '*'                        end the pauses that patterns made\n",
      .notes = k_pause_notes,
      .operands = {a_lock()},
-     .perform = perform<request_for_a_lock<PauseRequest>, resume_job>},
+     .operand_repeats = true,
+     .perform = perform<resume_request, resume_job>},
     {.command = "stats",
      .usage = "[OPTIONS] [GROUP]",
      .summary = "show how locks are used, with advice",

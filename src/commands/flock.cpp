@@ -6,6 +6,7 @@
 #include "app/dry_run/dry_run.hpp"
 #include "app/flock/flock_command.hpp"
 #include "app/flock/flock_keeper.hpp"
+#include "app/jobs/output_file.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -17,9 +18,11 @@
 #include "proc/procfs.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -43,8 +46,12 @@ int become_command(const FlockRequest& request) {
   if (words.empty()) return k_exit_ok;
   std::vector<char*> argv(words.size() + 1);
   std::transform(words.begin(), words.end(), argv.begin(), [](std::string& word) { return word.data(); });
-  execvp(argv[0], argv.data());
+  const auto output = request.output ? OutputFile::open(*request.output) : OutputFile();
+  if (!output) return report_failure(request.flags, request.name, output.error());
+  const Fd messages(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+  if (redirect_output(output->fd())) execvp(argv[0], argv.data());
   const std::string why = std::strerror(errno);
+  redirect_output(messages.get());
   report_failure(request.flags, request.name, {ErrorKind::system, "cannot run " + words[0] + ": " + why});
   return k_exit_unavailable;
 }
@@ -170,6 +177,7 @@ class Flock {
     claim.min_hold = context_.settings.min_hold.value;
     claim.ancestors = ancestor_tokens();
     claim.passes_queue = invocation.passes_queue();
+    claim.changes_mode = invocation.changes_mode();
     claim.who = describe_self(shell_.name, {});
     if (shell_.pid != 0) claim.who.pid = shell_.pid;
     KLOCK_CHECK(context_.store->accepts(claim));

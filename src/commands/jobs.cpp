@@ -3,6 +3,7 @@
 #include "output/jobs/jobs.hpp"
 
 #include "app/jobs/job_lookup.hpp"
+#include "app/jobs/job_writer.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
@@ -10,6 +11,7 @@
 #include "util/exit_status.hpp"
 #include "util/text/join.hpp"
 
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -20,11 +22,37 @@ namespace {
 Result<int> forget_job(const Context& context, const std::string& name) {
   const KeptConnection connection(*context.store);
   KLOCK_TRY(job, job_named(context, name, {}));
-  KLOCK_TRY(was_there,
-            context.store->facets().jobs->forget_job(job.lock.name, store_deadline(context.settings)));
+  auto forgotten = context.store->facets().jobs->forget_job(job.lock.name, store_deadline(context.settings));
+  if (const auto state = context.store->inspect(job.lock, store_deadline(context.settings), {});
+      state && state->pause)
+    JobWriter(context, Duration::max())
+        .note_pause(job.lock, rest_of_pause(context, job.lock, *state->pause).value_or(k_job_life));
+  KLOCK_TRY(was_there, std::move(forgotten));
   if (was_there) return k_exit_ok;
   context.say.tell(about(name, "there is no such job", context.store->describe(), "'klock jobs' lists them"));
   return k_exit_no;
+}
+
+std::string table_of_jobs(const std::vector<JobStatus>& jobs, bool with_output) {
+  winsize size{};
+  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0) return jobs_table(jobs, false, 0, with_output);
+  const bool has_colour = variable_text("NO_COLOR").empty() && variable_text("TERM") != "dumb";
+  return jobs_table(jobs, has_colour, size.ws_col > 0 ? size.ws_col : 80, with_output);
+}
+
+// One message for each of `patterns` that leaves nothing to check.
+std::string unchecked_patterns(const std::vector<JobStatus>& jobs, std::vector<std::string> patterns,
+                               const std::string& store) {
+  if (patterns.empty()) patterns.emplace_back();
+  std::string text;
+  for (const std::string& pattern : patterns) {
+    const auto fits = job_matcher(pattern);
+    if (std::ranges::none_of(jobs, [&](const JobStatus& job) { return job.expect && fits(job.lock.name); }))
+      text += about(pattern, "no job has an expectation", store,
+                    "check that the job is started, with --expect and with this store and prefix") +
+              "\n";
+  }
+  return text;
 }
 
 std::string text_of_jobs(const std::vector<JobStatus>& jobs, const JobsRequest& request,
@@ -32,27 +60,22 @@ std::string text_of_jobs(const std::vector<JobStatus>& jobs, const JobsRequest& 
   using What = JobsRequest::What;
   if (request.what == What::json) return jobs_json(jobs);
   if (request.what == What::prometheus) return jobs_prometheus(jobs, store);
-  if (request.what == What::table)
-    return jobs_table(jobs, isatty(STDOUT_FILENO) != 0 && variable_text("NO_COLOR").empty() &&
-                                variable_text("TERM") != "dumb");
+  if (request.what == What::table) return table_of_jobs(jobs, request.only_failed);
+  if (request.what == What::check)
+    return unchecked_patterns(jobs, request.patterns, store) + late_jobs(jobs, store);
   std::string text;
-  if (request.what == What::names)
-    for (const JobStatus& job : jobs) text += terminal_safe(job.name) + "\n";
-  else if (std::ranges::none_of(jobs, [](const JobStatus& job) { return job.expect.has_value(); }))
-    text = about(join(request.patterns, " "), "no job has an expectation", store,
-                 "give the jobs --expect, and check the store and the prefix") +
-           "\n";
-  else
-    text = late_jobs(jobs, store);
+  for (const JobStatus& job : jobs) text += terminal_safe(job.name) + "\n";
   return text;
 }
 
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {
   allow_stale_reads(context, "jobs");
   KLOCK_TRY(found, read_jobs(context, request.patterns));
+  if (request.only_failed) std::erase_if(found, [](const JobStatus& job) { return !job.has_failed; });
   const std::string text = text_of_jobs(found, request, context.store->describe());
   if (found.empty() && request.what == JobsRequest::What::table)
-    tell_nothing_found(context, join(request.patterns, " "), "no job has run");
+    tell_nothing_found(context, join(request.patterns, " "),
+                       request.only_failed ? "no job has failed" : "no job has run");
   KLOCK_CHECK(write_stdout(text));
   for (const JobStatus& job : found)
     if (job.pause && request.what == JobsRequest::What::table && isatty(STDOUT_FILENO) != 0)

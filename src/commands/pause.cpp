@@ -1,84 +1,201 @@
 // SPDX-License-Identifier: MIT
 // `klock pause` and `klock resume`: keep everybody from getting a lock for a while.
+#include "app/jobs/idle_wait.hpp"
 #include "app/jobs/job_lookup.hpp"
+#include "app/jobs/job_writer.hpp"
 #include "commands/commands.hpp"
 #include "holder/identity.hpp"
+#include "output/escape.hpp"
 #include "output/human_time.hpp"
+#include "output/stdout.hpp"
 #include "util/exit_status.hpp"
 #include "util/random.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <unistd.h>
 
+#include <algorithm>
+
 namespace klock {
 namespace {
 
-Event pause_event(EventKind kind, const LockName& lock, const ProcessInfo& who) {
-  Claim claim;
-  claim.lock = lock;
-  claim.token.value = random_hex128().value_or("");
-  claim.who = who;
-  return event_of(kind, claim);
-}
+// What one argument stands for.
+struct Selection {
+  std::string argument;
+  bool is_pattern;
+  std::vector<NamedJob> jobs;
+};
 
-// What a pause leaves as it is.
-std::string limits_of_pause(const Context& context, const NamedJob& job) {
-  const auto state = context.store->inspect(job.lock, store_deadline(context.settings), {});
-  if (state && state->occupancy == Occupancy::held)
-    return "its holder goes on, unless you use 'klock force-release'";
-  return job.has_run ? "" : "no run of this name is recorded";
-}
+class PauseChange {
+ public:
+  PauseChange(const PauseRequest& request, const Context& context) : request_(request), context_(context) {}
 
-Result<int> pause_lock(const PauseRequest& request, const Context& context, const NamedJob& job) {
-  const ProcessInfo who = describe_self("klock", context.settings.message.value);
-  KLOCK_CHECK(
-      context.store->facets().jobs->pause(job.lock, who, request.time, store_deadline(context.settings)));
-  Event event = pause_event(EventKind::paused, job.lock, who);
-  const auto time = std::chrono::ceil<Milliseconds>(request.time);
-  event.reason = "for " + human_duration(time);
-  static_cast<void>(context.store->history().record(event, store_deadline(context.settings), {}));
-  // `klock jobs` finds the pause of a job that has not run yet by this line.
-  event.job = JobRef{job.lock.name};
-  if (!job.has_run) add_to_job(context, {event});
-  const auto* const local = std::get_if<LocalUrl>(&context.settings.url);
-  const bool is_per_user = local != nullptr && local->directory.empty();
-  if (!is_per_user && isatty(STDERR_FILENO) == 0 && !context.say.verbose()) return k_exit_ok;
-  const std::string what = "paused until " + local_time(event.wall_ms() + time.count()) +
-                           (is_per_user ? ", but only for the user " + who.user + " on this host" : "");
-  context.say.tell(about(request.name, what, context.store->describe(), limits_of_pause(context, job)));
-  return k_exit_ok;
-}
-
-Result<int> resume_lock(const PauseRequest& request, const Context& context, const NamedJob& job) {
-  KLOCK_TRY(was_paused, context.store->facets().jobs->resume(job.lock, store_deadline(context.settings)));
-  if (!was_paused) {
-    context.say.tell(about(request.name, "it is not paused", context.store->describe(), {}));
-    return k_exit_no;
+  Result<int> perform() {
+    // No pause changes if an argument is not valid.
+    std::vector<Selection> selections;
+    for (const std::string& argument : request_.names) {
+      KLOCK_TRY(selection, select(subject_ = argument));
+      selections.push_back(std::move(selection));
+    }
+    // A job that is also named counts as named.
+    std::ranges::stable_sort(selections, {}, &Selection::is_pattern);
+    for (const Selection& selection : selections) {
+      subject_ = selection.argument;
+      if (selection.jobs.empty())
+        refuse("no recorded job matches", "'klock jobs' lists the jobs");
+      else
+        KLOCK_CHECK(resumes() ? resume(selection) : pause(selection));
+    }
+    // Only now, so that a closed pipe cannot end klock halfway.
+    if (!names_.empty()) KLOCK_CHECK(write_stdout(names_));
+    if (status_ != k_exit_ok || !request_.wait) return status_;
+    return await_idle_jobs(context_, done_, *request_.wait);
   }
-  const Event event = pause_event(EventKind::resumed, job.lock, describe_self("klock", {}));
-  static_cast<void>(context.store->history().record(event, store_deadline(context.settings), {}));
-  return k_exit_ok;
-}
 
-int change_pause(const PauseRequest& request, const char* subcommand, decltype(pause_lock)* change) {
+  const std::string& subject() const { return subject_; }  // the argument that an error is about
+
+ private:
+  bool resumes() const { return request_.time == Duration::zero(); }
+  Instant deadline() const { return store_deadline(context_.settings); }
+  bool is_done(const NamedJob& job) const {
+    return std::ranges::count(done_, job.lock.key, &LockName::key) > 0;
+  }
+
+  void tell(const std::string& name, const std::string& what, const std::string& hint) const {
+    context_.say.tell(about(name, what, context_.store->describe(), hint));
+  }
+  void refuse(const std::string& what, const std::string& hint) {
+    tell(subject_, what, hint);
+    status_ = k_exit_no;
+  }
+
+  Result<std::optional<Pause>> pause_of(const NamedJob& job) const {
+    KLOCK_TRY(state, context_.store->inspect(job.lock, deadline(), {}));
+    return std::move(state.pause);
+  }
+
+  Result<Selection> select(const std::string& argument) const {
+    const auto named = job_named(context_, argument, request_.key);
+    const bool may_be_pattern = argument.find('*') != argument.npos && !request_.key;
+    if (!named && (!may_be_pattern || named.error().kind != ErrorKind::usage)) KLOCK_CHECK(named);
+    if (named) {
+      if (!may_be_pattern || named->has_run) return Selection{argument, false, {*named}};
+      KLOCK_TRY(pause, resumes() ? pause_of(*named) : std::nullopt);
+      if (pause) return Selection{argument, false, {*named}};
+    }
+    KLOCK_TRY(jobs, read_jobs(context_, {argument}));
+    Selection selection{argument, true, {}};
+    for (const JobStatus& job : jobs) selection.jobs.push_back({job.lock});
+    return selection;
+  }
+
+  void record_change(const NamedJob& job) {
+    const Claim claim{.lock = job.lock, .token = {random_hex128().value_or("")}, .who = who_};
+    Event event = event_of(resumes() ? EventKind::resumed : EventKind::paused, claim);
+    if (!resumes()) event.reason = "for " + human_duration(std::chrono::ceil<Milliseconds>(request_.time));
+    static_cast<void>(context_.store->history().record(event, deadline(), {}));
+    if (!job.has_other_key) writer_.note_pause(job.lock, request_.time);
+  }
+
+  Status pause_one(const NamedJob& job, bool by_pattern) {
+    ProcessInfo who = who_;
+    if (by_pattern) {
+      who.program = k_pattern_program;
+      KLOCK_TRY(earlier, pause_of(job));
+      if (earlier && earlier->who.program != k_pattern_program) {
+        const auto rest = rest_of_pause(context_, job.lock, *earlier);
+        if (!rest || *rest >= std::chrono::ceil<Milliseconds>(request_.time)) return {};
+        who = earlier->who;
+      }
+    }
+    KLOCK_CHECK(context_.store->facets().jobs->pause(job.lock, who, request_.time, deadline()));
+    record_change(job);
+    return {};
+  }
+
+  // What a pause leaves as it is.
+  std::string limits_of_pause(const NamedJob& job) const {
+    const auto state = context_.store->inspect(job.lock, deadline(), {});
+    if (state && state->occupancy == Occupancy::held)
+      return "its holder goes on, unless you use 'klock force-release'";
+    return job.has_run ? "" : "no run of this name is recorded";
+  }
+
+  Status pause(const Selection& selection) {
+    const std::string until = local_time(wall_ms() + std::chrono::ceil<Milliseconds>(request_.time).count());
+    for (const NamedJob& job : selection.jobs) {
+      if (is_done(job)) continue;
+      KLOCK_CHECK(pause_one(job, selection.is_pattern));
+      add_done(job, selection);
+    }
+    const bool is_per_user = is_default_store(context_);
+    if (is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
+      tell(subject_, "paused until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
+           selection.is_pattern ? "" : limits_of_pause(selection.jobs.front()));
+    return {};
+  }
+
+  // Returns whether the job was paused.
+  Result<bool> resume_one(const NamedJob& job, const Selection& selection) {
+    if (is_done(job)) return true;
+    if (selection.is_pattern) {
+      KLOCK_TRY(pause, pause_of(job));
+      if (!pause) return false;
+      if (pause->who.program != k_pattern_program) {
+        tell(shown_job_name(job.lock.name), "stays " + describe_pause(*pause), "resume it by its name");
+        return true;
+      }
+    }
+    KLOCK_TRY(was_paused, context_.store->facets().jobs->resume(job.lock, deadline()));
+    if (!was_paused) return false;
+    record_change(job);
+    add_done(job, selection);
+    return true;
+  }
+
+  Status resume(const Selection& selection) {
+    bool any = false;
+    for (const NamedJob& job : selection.jobs) {
+      KLOCK_TRY(was_paused, resume_one(job, selection));
+      any |= was_paused;
+    }
+    if (!any) refuse(selection.is_pattern ? "no matching job is paused" : "it is not paused", {});
+    return {};
+  }
+
+  void add_done(const NamedJob& job, const Selection& selection) {
+    done_.push_back(job.lock);
+    if (selection.is_pattern) names_ += terminal_safe(shown_job_name(job.lock.name)) + "\n";
+  }
+
+  const PauseRequest& request_;
+  const Context& context_;
+  const ProcessInfo who_ = describe_self("klock", resumes() ? "" : context_.settings.message.value);
+  JobWriter writer_{context_, Duration::max()};
+  std::string subject_;
+  std::vector<LockName> done_;
+  std::string names_;  // a line for each job that a pattern has paused or resumed
+  int status_ = k_exit_ok;
+};
+
+int change_pause(const PauseRequest& request, const char* subcommand) {
   const auto context = open_context(request.flags, subcommand);
-  if (!context) return report_failure(request.flags, request.name, context.error());
+  if (!context) return report_failure(request.flags, request.names.front(), context.error());
   const KeptConnection connection(*context->store);
-  const auto status = job_named(*context, request.name, request.key).and_then([&](const NamedJob& job) {
-    return change(request, *context, job);
-  });
+  PauseChange change(request, *context);
+  const auto status = change.perform();
   return status ? *status
-                : report_failure(context->say, request.name, context->store->describe(), status.error());
+                : report_failure(context->say, change.subject(), context->store->describe(), status.error());
 }
 
 }  // namespace
 
 int pause_job(const PauseRequest& request) {
-  return change_pause(request, "pause", pause_lock);
+  return change_pause(request, "pause");
 }
 
 int resume_job(const PauseRequest& request) {
-  return change_pause(request, "resume", resume_lock);
+  return change_pause(request, "resume");
 }
 
 }  // namespace klock

@@ -26,8 +26,9 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
     start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
   start.waited = end_wait();
   // A run logs `acquired` later, so that its command is not delayed. A script's hold has no command to start,
-  // so it is logged at once.
-  if (claim_.for_script)
+  // so it is logged at once. So is a run whose job has another name than its lock, because `klock pause -w`
+  // finds it only by its record.
+  if (claim_.for_script || (claim_.job && claim_.job->name != claim_.lock.name))
     static_cast<void>(recorder_->record(start));
   else
     grant_->start = std::move(start);

@@ -13,7 +13,7 @@ RecordingHold::RecordingHold(std::shared_ptr<const Recorder> recorder, Claim cla
       inner_(std::move(inner)),
       is_attached_(!grant) {
   if (!grant) return;
-  joined_id_ = grant->lease.joined_id;
+  if (!grant->lease.is_guest) joined_id_ = grant->lease.joined_id;
   if (!grant->lease.joined) lease_ = std::move(grant->lease);
   start_ = std::move(grant->start);
 }
@@ -53,12 +53,11 @@ void RecordingHold::record_result() {
   counted.who.has_result = false;
   counted.result = counted_result(result(), stop_request_ ? EventKind::forced : EventKind::released);
   counted.result_only = true;
+  if (end_of_run_) counted.job.reset();
   static_cast<void>(recorder_->record(counted));
 }
 
-void RecordingHold::record_end(EventKind kind, Recorder::To to) {
-  if (!lease_) return;
-  record_start();
+Event RecordingHold::end_event(EventKind kind) const {
   Event end = event(kind);
   end.held = elapsed_since(lease_->acquired_at);
   end.result = counted_result(result(), kind);
@@ -67,6 +66,25 @@ void RecordingHold::record_end(EventKind kind, Recorder::To to) {
     end.by = stop_request_->by;
     if (!stop_request_->released) end.reason = stop_request_->reason;
   }
+  return end;
+}
+
+// Adds the end to the job's record, or corrects the end that is there.
+void RecordingHold::record_end_of_run(EventKind kind) {
+  LockStore& store = recorder_->store();
+  if (!lease_ || !claim_.job || store.capabilities().logs_events || end_of_run_ == kind) return;
+  end_of_run_ = kind;
+  Event end = end_event(kind);
+  end.job_only = true;
+  static_cast<void>(store.history().record(end, k_never, {}));
+}
+
+void RecordingHold::record_end(EventKind kind, Recorder::To to) {
+  if (!lease_) return;
+  record_start();
+  record_end_of_run(kind);
+  Event end = end_event(kind);
+  end.job.reset();
   lease_.reset();
   static_cast<void>(recorder_->record(end, to));
 }
@@ -152,6 +170,7 @@ std::optional<Holder> RecordingHold::joined_hold(Instant deadline, Interrupt int
 void RecordingHold::record_end_of_joined(const Holder& hold) const {
   if (stop_request_ && hold.who.pid == 0) return;  // the process that forced the release has logged the end
   Event end = event(EventKind::released);
+  end.job.reset();
   end.id = hold.id;
   end.fence = hold.fence;
   end.who = hold.who;
@@ -169,6 +188,7 @@ void RecordingHold::record_release(const ReleaseResult& released, bool unattende
                                    Interrupt interrupt) {
   if (released.status == Released::interrupted) return;
   if (released.kept_by_joined) {
+    if (stop_request_) record_end_of_run(EventKind::forced);
     record_result();
     return lease_.reset();
   }
@@ -203,6 +223,8 @@ Result<ReleaseResult> RecordingHold::release(const HoldEnd& end, Instant deadlin
   const bool unattended = is_unattended(deadline, interrupt);
   const auto joined = joined_hold(deadline, interrupt);
   ends_at_us_ = wall_us();
+  // After the release, the run would look dead for a moment, and the next run's result could overtake ours.
+  record_end_of_run(stop_request_ ? EventKind::forced : EventKind::released);
   KLOCK_TRY(released, inner_->release(end, deadline, interrupt));
   if (released.stop && !released.stop->released) stop_request_ = released.stop;
   if (joined && !joined_hold(deadline, interrupt)) record_end_of_joined(*joined);

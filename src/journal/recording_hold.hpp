@@ -34,6 +34,8 @@ class RecordingHold final : public Hold {
   Event event(EventKind kind) const;
   RunResult result() const { return result_of(claim_, command_started_, succeeded_); }
   void record_start();
+  Event end_event(EventKind kind) const;
+  void record_end_of_run(EventKind kind);
   void record_end(EventKind kind, Recorder::To to = Recorder::To::all);
   void record_result();
   void record_renewal(const Renewal& renewal);
@@ -61,6 +63,7 @@ class RecordingHold final : public Hold {
   std::int64_t ends_at_us_ = 0;
   std::optional<Instant> since_;  // the start of an attached hold
   std::optional<StopRequest> stop_request_;
+  std::optional<EventKind> end_of_run_;  // the end that the job's record has
   std::string reason_;
   bool succeeded_ = false;
 };

@@ -68,8 +68,13 @@ std::string_view result_name(RunResult result);
 
 // The job whose record a run is to appear in; see job_record.hpp.
 struct JobRef {
-  std::string name;                                      // of the lock, or of its pool
+  std::string name;                                      // of the lock or its pool, or from --job
   std::optional<std::chrono::milliseconds> expect = {};  // --expect; nullopt leaves the stored value alone
+  bool is_named = false;                                 // by --job, so the job has a pause of its own
+  bool is_reader = false;  // the run does not count in a job with an expectation
+  bool ends_late = false;  // the run's end is recorded only after its release; a store sets this
+  // How long a release that has succeeded may then wait to record the end, even past its deadline.
+  Duration time_to_record{};
 };
 
 // One run's request for one lock. It is fixed before anything is sent.
@@ -96,6 +101,7 @@ struct Claim {
   // For Mode::shared, in a store with leases: an exclusive hold that lasts only for one joined run, our
   // ancestor, becomes a shared hold.
   bool downgrades = false;
+  bool changes_mode = false;  // the claim follows its owner's hold in another mode, and so ignores a pause
   std::size_t earlier_locks = 0;  // how many locks of --also this process takes before this one
   std::size_t queues = 1;         // in how many queues this process waits for the first free item of --one-of
   // Until Acquisition::take_hold(), the claim is used by the same thread as its store, which may therefore

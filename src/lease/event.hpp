@@ -86,6 +86,7 @@ struct Event {
   // counted already.
   bool result_only = false;
   std::optional<JobRef> job = {};  // Claim::job, if the run itself reports the event
+  bool job_only = false;  // a store without Capabilities::logs_events only adds the event to the job's record
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };

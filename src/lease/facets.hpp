@@ -76,9 +76,14 @@ class JobStore {
 
   // Reads the record of the job `name`, or all records of the prefix if `name` is empty.
   virtual Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) = 0;
-  // Appends job_line() of events that the store has not logged.
+  // Appends lines (job_line.hpp) that the store does not write by itself.
   virtual Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) = 0;
-  // False: there was no such record.
+  // For runs with JobRef::ends_late: false if every lease of the lock `key` was due before `now_ms`, so that
+  // no release can be under way. True if the store cannot tell.
+  virtual bool may_be_releasing(const std::string& /*key*/, std::int64_t /*now_ms*/, Instant /*deadline*/) {
+    return true;
+  }
+  // False: there was no such record. Fails unless every copy of the record is gone.
   virtual Result<bool> forget_job(const std::string& name, Instant deadline) = 0;
 
   // Replaces an earlier pause. LockState::pause and Busy::pause show it.

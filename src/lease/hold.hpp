@@ -27,10 +27,11 @@ struct Lease {
   // We have joined an outer run's hold (Claim::ancestors). That run renews the hold, which does not end
   // before we have released it too.
   bool joined = false;
-  std::string joined_id = {};     // the id of the joined hold, if known
+  std::string joined_id = {};     // the id of the joined hold
   std::string unwritten = {};     // why the hold's details could not be stored; the lock still works
   bool fence_restarted = false;   // the last fence reached k_fence_limit, so this one comes from the clock
   std::optional<Error> gap = {};  // a warning that this hold fails to exclude some other users
+  bool is_guest = false;          // the joined hold is in another user's store, which logs its end
 };
 
 // Once a fence has reached this limit, the next one comes from the clock, because Lua and JavaScript count

@@ -85,6 +85,8 @@ struct Marker {
 // lock.
 using Pause = Marker;
 inline constexpr char k_pause_key[] = " pause";
+// ProcessInfo::program of a pause that a pattern has made.
+inline constexpr char k_pattern_program[] = "pattern";
 inline constexpr char k_paused_reason[] = "it is paused";  // for the log
 
 // A snapshot; it may be out of date when it arrives.

@@ -2,6 +2,7 @@
 #include "output/dry_run_report.hpp"
 
 #include "output/escape.hpp"
+#include "output/human_time.hpp"
 #include "output/json.hpp"
 
 namespace klock {
@@ -62,7 +63,11 @@ std::string dry_run_text(const DryRunReport& report) {
     const char* const state = report.completed == true ? "completed" : "not completed";
     text += labelled_line("once", *report.once + ": " + (report.completed ? state : "unknown"));
   }
+  if (report.min_hold) text += labelled_line("min-hold", human_duration(*report.min_hold));
+  if (report.job) text += labelled_line("job", *report.job);
+  if (report.expect) text += labelled_line("expect", human_duration(*report.expect));
   text += labelled_line("command", report.program);
+  if (report.output) text += labelled_line("output", *report.output);
   for (const std::string& name : report.unread_variables) text += labelled_line("not read", name);
   for (const std::string& path : report.unread_files) text += labelled_line("not read", path);
   const auto& [action, reason] = report.forecast;
@@ -85,7 +90,11 @@ std::string dry_run_json(const DryRunReport& report) {
                    {"survives_ms", null_unless(report.ttl.has_value(), report.survives.count())},
                    {"once", report.once ? Json(*report.once) : Json(nullptr)},
                    {"completed", report.completed ? Json(*report.completed) : Json(nullptr)},
+                   {"min_hold_ms", ms_or_null(report.min_hold)},
+                   {"job", text_or_null(report.job.value_or(""))},
+                   {"expect_ms", ms_or_null(report.expect)},
                    {"command", report.program},
+                   {"output", text_or_null(report.output.value_or(""))},
                    {"unread_variables", report.unread_variables},
                    {"unread_files", report.unread_files},
                    {"result", names_of(report.forecast.action).json},

@@ -38,6 +38,8 @@ struct DryRunReport {
   std::optional<std::string> once;
   std::optional<bool> completed;  // whether `once` has its mark; nullopt: the store has not told
   std::string program;            // without its arguments, which may be secrets
+  std::optional<std::string> job, output;
+  std::optional<Milliseconds> expect, min_hold;
   std::vector<std::string> unread_variables;
   std::vector<std::string> unread_files;
   Forecast forecast;

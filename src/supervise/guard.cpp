@@ -198,7 +198,9 @@ std::vector<int> Guard::own_descriptors() const {
 }
 
 void Guard::close_klock_descriptors() {
-  close_descriptors_of_klock(own_descriptors());
+  std::vector<int> kept = own_descriptors();
+  kept.push_back(options_.output_fd);
+  close_descriptors_of_klock(kept);
   closed_ = true;
 }
 

@@ -53,6 +53,7 @@ struct JobOptions {
   sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
   bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
+  int output_fd = -1;            // if set, a descriptor above 2 for the command's stdout and stderr
   std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
   // The guard calls this as soon as the klock process has died, and keeps the result while it stops the
   // command.

@@ -2,6 +2,7 @@
 #include "supervise/spawn.hpp"
 
 #include "util/fd.hpp"
+#include "util/files/descriptors.hpp"
 
 #include <fcntl.h>
 #include <sched.h>
@@ -100,7 +101,7 @@ int child_main(void* argument) {
     if (getppid() != setup.guard) _exit(127);  // the guard died before the prctl() above
     if (setup.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
     sigprocmask(SIG_SETMASK, &setup.options.original_mask, nullptr);
-    if (!setup.image.reads_nothing || point_stdin_to_nothing())
+    if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.options.output_fd))
       execve(setup.image.program, setup.image.argv, setup.image.environment);
   }
   setup.shared.exec_error.store(errno);

@@ -34,6 +34,11 @@ class Pool {
   // from this one, such as the guard, sees later changes too.
   const LockName& asked() const { return items_.at(*asked_); }
 
+  // After a Lease: whether one of `tokens` had that item at the last poll.
+  bool is_item_of(const std::vector<Token>& tokens) const {
+    return is_among(states_.at(*asked_).holders, tokens);
+  }
+
   // Implements WaitPolicy::is_own. A run would join the hold of its caller, so for it one such item counts. A
   // shell may take several items, so it is in its own way only if it holds them all.
   bool is_own(const Context& context, Claim claim, SelfDeadlockCheck& check);

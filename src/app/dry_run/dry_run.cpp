@@ -3,6 +3,7 @@
 
 #include "app/acquire/lease_advice.hpp"
 #include "app/dry_run/file_forecast.hpp"
+#include "app/jobs/output_file.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/config_file.hpp"
 #include "config/unread_settings.hpp"
@@ -50,6 +51,11 @@ DryRunReport describe_plan(const RunRequest& request, const Context& context, co
                    format_duration(report.survives) + " without the store";
   }
   report.once = request.once;
+  report.job = request.job;
+  report.output = request.output;
+  report.expect = plan.claims.front().job->expect;
+  if (settings.min_hold.value > Duration::zero())
+    report.min_hold = std::chrono::ceil<Milliseconds>(settings.min_hold.value);
   report.program = plan.job.program.empty() ? plan.job.argv[0] : absolute_program(plan.job.program);
   report.unread_variables = unread_variables(settings);
   report.unread_files = unread_files(request.flags, settings);
@@ -78,6 +84,16 @@ Forecast with_conditions(Forecast forecast, const RunRequest& request) {
 
 using Forecaster = std::function<Result<Forecast>(const Plan&, DryRunReport&)>;
 
+Result<Forecast> forecast_job(const Context& context, const Plan& plan, DryRunReport& report,
+                              const Forecaster& forecaster) {
+  if (report.output) KLOCK_CHECK(OutputFile::check(*report.output));
+  KLOCK_TRY(forecast, forecaster(plan, report));
+  if (!plan.job_lock) return forecast;
+  const auto job = context.store->inspect(*plan.job_lock, store_deadline(context.settings), {});
+  if (!job || !job->pause || is_among(job->holders, plan.claims.front().ancestors)) return forecast;
+  return Forecast{Forecast::Action::give_up, plan.job_lock->name + " is " + describe_pause(*job->pause)};
+}
+
 int show_dry_run(const RunRequest& request, const Context& context, bool is_for_file,
                  const Forecaster& forecaster) {
   const auto fail = [&](const Error& error) {
@@ -90,7 +106,7 @@ int show_dry_run(const RunRequest& request, const Context& context, bool is_for_
   int status = forecast_start(request.name, context, *plan, report);
   if (status == k_exit_ok) {
     const KeptConnection connection(*context.store);
-    const auto forecast = forecaster(*plan, report);
+    const auto forecast = forecast_job(context, *plan, report, forecaster);
     report.forecast = forecast ? with_conditions(*forecast, request)
                                : Forecast{Forecast::Action::fail, forecast.error().what};
     if (!forecast) status = fail(forecast.error());

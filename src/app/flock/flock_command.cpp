@@ -64,6 +64,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
+  run.plan.claims.front().changes_mode = invocation.changes_mode();
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };
@@ -88,6 +89,8 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
 
   KLOCK_TRY(work, supervise_work(run, run.context().store->capabilities().leases));
   if (!hand_over(run, invocation, work)) release_promptly(run, invocation, work);
+  if (run.request.output)
+    invocation.close_file();  // storing the output must not delay the file's next holder
   report_work(run, work);
   if (work.end.asked_to_end == 0) run.outcome.die_of = 0;  // flock(1) exits with 128 + the command's signal
   return {};

@@ -131,7 +131,7 @@ bool FlockInvocation::may_keep_lock(const ProcessFacts& process) const {
 }
 
 bool FlockInvocation::is_left_to_others(bool was_stopped) {
-  if (file_.is_inherited()) return lock_.has_value();
+  if (file_.is_inherited()) return lock_ && !has_keeper_;
   if (request_.close) return false;
   // Orphans of the command become our children. If we could not become a subreaper, we cannot rule orphans
   // out, and a keeper has to search for them.

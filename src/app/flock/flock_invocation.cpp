@@ -4,6 +4,7 @@
 #include "app/acquire/fallback.hpp"
 #include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
+#include "app/jobs/job_writer.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/run/plan.hpp"
 #include "app/wait/waiting.hpp"
@@ -101,9 +102,29 @@ bool FlockInvocation::waits_for_resume() const {
   return limit_ == k_never && command_of(request_).empty();
 }
 
+std::optional<Pause> FlockInvocation::stored_pause() const {
+  const Duration time = std::min(k_time_to_ask, limit_ - begun_);
+  const KeptConnection connection(*context_.store);
+  if (auto pause = stored_state(time).pause; pause || !request_.job) return pause;
+  return context_.store->inspect(lock_named(*request_.job), BootClock::now() + time, {})
+      .value_or(LockState{})
+      .pause;
+}
+
+// A line may never get its file, and so never ask for the store's lock.
+void FlockInvocation::store_expectation() const {
+  const std::string path = request_.expect ? file_.path().value_or("") : "";
+  if (path.empty()) return;
+  RunRequest request = store_request();
+  request.name = flock_name(path);
+  if (const auto plan = make_plan(request, context_))
+    JobWriter(context_).store_expectation(plan->claims.front());
+}
+
 Result<std::optional<int>> FlockInvocation::await_busy_file() {
-  if (limit_ != begun_ && !waits_for_resume())
-    if (auto pause = stored_state(std::min(k_time_to_ask, limit_ - begun_)).pause) {
+  store_expectation();
+  if (limit_ != begun_ && !waits_for_resume() && !changes_mode_)
+    if (auto pause = stored_pause()) {
       on_busy({.pause = std::move(pause)});
       return request_.busy_status;
     }
@@ -147,6 +168,7 @@ Result<std::optional<int>> FlockInvocation::await_file() {
   turn_.reset();
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
+  changes_mode_ |= before && before->shared != is_shared();
   is_downgrade_ |= before && !before->shared && is_shared();
   KLOCK_CHECK(locked);
   if (*locked) return std::nullopt;
@@ -291,6 +313,7 @@ Result<bool> FlockInvocation::defer_downgrade() {
     for (const KnownToken& known : parse_tokens(shown_values(*keeper, "KLOCK_HELD")))
       exclusive_.push_back(known.token);
   if (exclusive_.empty()) return false;
+  changes_mode_ = true;
   lock_ = lock;
   adopt_holds_of_callers(keepers);
   name_ = flock_name(path);
@@ -316,6 +339,14 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
                               [this](Instant limit) { return downgrade_file(limit); });
 }
 
+// The descriptor has its hold already, so only a job needs the store: for its record and its pause.
+bool FlockInvocation::adopt_hold_of(pid_t keeper) {
+  if (!request_.job && !request_.expect) return false;
+  const auto tokens = parse_tokens(shown_values(keeper, "KLOCK_HELD"));
+  adopt_tokens(tokens);
+  return has_keeper_ = !tokens.empty();
+}
+
 Result<std::optional<int>> FlockInvocation::lock_file() {
   if (!await_turn()) return report_busy_file();
   KLOCK_TRY(is_deferred, defer_downgrade());
@@ -335,7 +366,9 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   KLOCK_TRY(path, std::move(found));
   std::string name = flock_name(path);
   const Keepers keepers(name);
-  if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
+  if (const auto keeper = give_back_ ? std::nullopt : keeper_of(*lock_, keepers);
+      keeper && !adopt_hold_of(*keeper))
+    return std::nullopt;
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened

@@ -40,7 +40,8 @@ class FlockInvocation {
 
   // The functions from here on are for use after lock_file(). needs_store() says whether the store's lock has
   // to be taken too. It is false for a file without a path (a pipe), for a descriptor that already has a
-  // keeper, and, if is_host_only(), for an inherited descriptor whose lock /proc does not show.
+  // keeper (except with --job or --expect), and, if is_host_only(), for an inherited descriptor whose lock
+  // /proc does not show.
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
@@ -66,6 +67,7 @@ class FlockInvocation {
   bool has_to_await_store() const { return has_to_await_store_; }
   const std::string& name() const { return name_; }
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
+  bool changes_mode() const { return changes_mode_; }  // for Claim::changes_mode
   void pass_queue() { passes_queue_ = true; }
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
@@ -120,6 +122,9 @@ class FlockInvocation {
   void remove_successor_tag();
   LockState stored_state(Duration time) const;
   bool waits_for_resume() const;
+  std::optional<Pause> stored_pause() const;
+  void store_expectation() const;
+  bool adopt_hold_of(pid_t keeper);
   bool has_overdue_holder();
   bool is_awaited_by_holder(Busy& busy);
   bool is_deadlocked(Busy& busy);
@@ -158,6 +163,8 @@ class FlockInvocation {
   bool has_to_await_store_ = false;
   bool give_back_ = false;
   bool passes_queue_ = false;
+  bool changes_mode_ = false;
+  bool has_keeper_ = false;    // the descriptor had a keeper before, whose hold our command runs under
   bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet
 };
 

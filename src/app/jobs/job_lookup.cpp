@@ -3,6 +3,7 @@
 
 #include "app/lookup/flock_state.hpp"
 #include "flock/file_name.hpp"
+#include "holder/identity.hpp"
 #include "lease/jobs/job_record.hpp"
 
 #include <algorithm>
@@ -10,13 +11,8 @@
 namespace klock {
 namespace {
 
-// A store that does not log by itself gets the end of a run a moment after the release.
+// How long after its release the end of a run with JobRef::ends_late may take to appear.
 constexpr Duration k_time_to_record = Milliseconds(250);
-constexpr Duration k_time_to_append = std::chrono::seconds(1);
-
-std::string shown_job_name(const std::string& name) {
-  return flock_path(name).value_or(name);
-}
 
 // The record of a pool has the key of an item, and that of a job with --key has that key.
 LockName lock_of_job(const Context& context, const std::string& name, const JobRecord& record) {
@@ -59,7 +55,7 @@ std::set<std::string> runs_without_hold(const JobRecords& records,
   std::set<std::string> ids;
   for (const auto& [name, record] : records)
     for (const JobRun& run : record.open) {
-      const auto is_its = [&](const Holder& holder) { return holder.id == run.id && !holder.cooldown; };
+      const auto is_its = [&](const Holder& holder) { return holder.id == run.hold && !holder.cooldown; };
       if (const auto state = states.find(run.key);
           state != states.end() && std::ranges::none_of(state->second.holders, is_its))
         ids.insert(run.id);
@@ -67,46 +63,78 @@ std::set<std::string> runs_without_hold(const JobRecords& records,
   return ids;
 }
 
-// A run may end between the reading of its record and that of its lock. So it counts as dead only if a second
-// reading of the record still lacks its end.
-Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::string& only,
-                                          const std::function<bool(const std::string&)>& is_wanted) {
-  const KeptConnection connection(*context.store);
-  std::int64_t now_ms = 0;
-  JobRecords records;
-  const auto read = [&]() -> Status {
-    KLOCK_TRY(stored, stored_jobs(context, only));
-    now_ms = stored.now_ms;
-    for (const auto& [name, text] : tidied(std::move(stored)).records)
-      if (is_wanted(name)) records[name] = parse_job(text);
-    return {};
-  };
-  KLOCK_CHECK(read());
-  KLOCK_TRY(states, states_of_jobs(context, records));
-  const std::set<std::string> dead = runs_without_hold(records, states);
-  if (!dead.empty()) {
-    sleep_until(BootClock::now() + k_time_to_record, {});
-    KLOCK_CHECK(read());
-  }
+std::vector<JobStatus> rows_of_jobs(const Context& context, JobRecords records,
+                                    const std::map<std::string, LockState>& states,
+                                    const std::set<std::string>& dead, std::int64_t now_ms) {
+  const std::string host = is_default_store(context) ? describe_self({}, {}).host : "";
   std::vector<JobStatus> jobs;
-  for (const auto& [name, record] : records) {
-    const std::optional<Pause>& pause = states[lock_of_job(context, name, record).key].pause;
+  for (auto& [name, record] : records) {
+    const LockName lock = lock_of_job(context, name, record);
+    const auto state = states.find(lock.key);
+    const auto pause = state == states.end() ? std::nullopt : state->second.pause;
     if (!record.first_start_ms && !record.is_damaged && !pause) continue;
-    jobs.emplace_back(job_status(record, dead, pause, now_ms)).name = shown_job_name(name);
+    // We cannot see the holds of a host that only shares our home directory.
+    if (!host.empty())
+      std::erase_if(record.open,
+                    [&](const JobRun& run) { return run.host != host && dead.contains(run.id); });
+    JobStatus& job = jobs.emplace_back(job_status(record, dead, pause, now_ms));
+    job.name = shown_job_name(name);
+    job.lock = lock;
+    const auto has_item_key = [&](const JobRun& run) { return run.key.starts_with(lock.key + ':'); };
+    job.is_pool = !record.key.empty() && std::ranges::any_of(job.runs, has_item_key);
   }
   return jobs;
 }
 
+// A run may end between the reading of its record and that of its lock. So it counts as dead only if a second
+// reading of the record still lacks its end. An end that comes after the release gets some time, if it would
+// be the last result.
+Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::string& only,
+                                          const std::function<bool(const std::string&)>& is_wanted) {
+  const KeptConnection connection(*context.store);
+  KLOCK_TRY(stored, stored_jobs(context, only));
+  std::int64_t now_ms = stored.now_ms;
+  JobRecords records;
+  for (const auto& [name, text] : tidied(std::move(stored)).records)
+    if (is_wanted(name)) records[name] = parse_job(text);
+  KLOCK_TRY(states, states_of_jobs(context, records));
+  const std::set<std::string> dead = runs_without_hold(records, states);
+  if (!dead.empty()) {
+    const auto may_yet_end = [&](const JobStatus& job) {
+      if (!job.has_failed) return false;
+      const JobRun& run = job.runs.front();
+      return run.ends_late && dead.contains(run.id) &&
+             (run.hold != run.id || context.store->facets().jobs->may_be_releasing(
+                                        run.key, now_ms, store_deadline(context.settings)));
+    };
+    if (std::ranges::any_of(rows_of_jobs(context, records, states, dead, now_ms), may_yet_end))
+      sleep_until(BootClock::now() + k_time_to_record, {});
+    KLOCK_TRY(again, stored_jobs(context, only));
+    now_ms = again.now_ms;
+    for (auto& [name, record] : records)
+      if (!record.open.empty() && again.records.contains(name)) record = parse_job(again.records[name]);
+  }
+  return rows_of_jobs(context, std::move(records), states, dead, now_ms);
+}
+
 }  // namespace
 
+std::string shown_job_name(const std::string& name) {
+  return flock_path(name).value_or(name);
+}
+
+std::function<bool(const std::string&)> job_matcher(const std::string& pattern) {
+  return [pattern, of_files = file_pattern_for(pattern)](const std::string& name) {
+    return matches(name, pattern) || matches(shown_job_name(name), pattern) ||
+           (of_files && matches(name, *of_files));
+  };
+}
+
 Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vector<std::string>& patterns) {
-  std::vector<std::string> all = patterns;
-  for (const std::string& pattern : patterns)
-    if (auto of_files = file_pattern_for(pattern)) all.push_back(*std::move(of_files));
+  std::vector<std::function<bool(const std::string&)>> matchers(patterns.size());
+  std::ranges::transform(patterns, matchers.begin(), job_matcher);
   const auto is_wanted = [&](const std::string& name) {
-    return all.empty() || std::ranges::any_of(all, [&](const std::string& pattern) {
-             return name == pattern || matches(name, pattern) || matches(shown_job_name(name), pattern);
-           });
+    return matchers.empty() || std::ranges::any_of(matchers, [&](const auto& fits) { return fits(name); });
   };
   KLOCK_TRY(jobs, judge_jobs(context, {}, is_wanted));
   std::ranges::sort(jobs, {}, [](const JobStatus& job) {
@@ -132,19 +160,26 @@ Result<NamedJob> job_named(const Context& context, const std::string& name,
     if (!stored && is_transient(stored.error().kind)) KLOCK_CHECK(stored);
     if (!stored || stored->records.empty()) continue;
     const JobRecord record = parse_job(stored->records.begin()->second);
-    if (!key) lock.key = lock_of_job(context, lock.name, record).key;
-    return NamedJob{std::move(lock), record.first_start_ms.has_value()};
+    const std::string recorded = lock_of_job(context, lock.name, record).key;
+    if (!key) lock.key = recorded;
+    return NamedJob{lock, record.first_start_ms.has_value(), record.first_start_ms && lock.key != recorded};
   }
   return NamedJob{file_pattern_for(name) || name.starts_with("../") ? candidates.back() : candidates.front()};
 }
 
-void add_to_job(const Context& context, const std::vector<Event>& events) {
-  JobStore* const store = context.store->facets().jobs;
-  std::string lines;
-  for (const Event& event : events) lines += job_line(event);
-  if (store == nullptr || lines.empty()) return;
-  const Instant deadline = std::min(store_deadline(context.settings), BootClock::now() + k_time_to_append);
-  static_cast<void>(store->append_to_job(events.front().job->name, lines, deadline));
+// A marker has its time by the store's clock, but Pause::until_wall_ms may be by the clock of any host.
+std::optional<Milliseconds> rest_of_pause(const Context& context, const LockName& lock, const Pause& pause) {
+  if (pause.expires_in) return pause.expires_in;
+  if (MarkerStore* const markers = context.store->facets().markers)
+    if (const auto marker = markers->marker(lock, k_pause_key, store_deadline(context.settings)))
+      return *marker ? (*marker)->expires_in : Milliseconds();
+  return pause.until_wall_ms > 0 ? std::optional(Milliseconds(pause.until_wall_ms - wall_ms()))
+                                 : std::nullopt;
+}
+
+bool is_default_store(const Context& context) {
+  const auto* const local = std::get_if<LocalUrl>(&context.settings.url);
+  return local != nullptr && local->directory.empty();
 }
 
 }  // namespace klock

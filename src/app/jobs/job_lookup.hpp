@@ -8,6 +8,12 @@
 
 namespace klock {
 
+// The name of a job as people know it: for a job of `klock flock`, the path.
+std::string shown_job_name(const std::string& name);
+
+// Returns a test of whether the stored name of a job, or its path, matches `pattern`.
+std::function<bool(const std::string&)> job_matcher(const std::string& pattern);
+
 // The jobs whose name or path matches one of `patterns`, or all jobs, sorted by name.
 Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vector<std::string>& patterns);
 // The job of this lock; nullopt if it has no record.
@@ -16,6 +22,7 @@ Result<std::optional<JobStatus>> read_job(const Context& context, const LockName
 struct NamedJob {
   LockName lock;  // with the key that the job has last used
   bool has_run = false;
+  bool has_other_key = false;  // --key names another lock than that of the job that has run
 };
 
 // A path means the job of `klock flock`, unless `run` has used that path as a name. A user who may not read
@@ -23,8 +30,10 @@ struct NamedJob {
 Result<NamedJob> job_named(const Context& context, const std::string& name,
                            const std::optional<std::string>& key);
 
-// Appends events that the store has not logged to the record of their job. One attempt of at most a second,
-// whose failure is ignored.
-void add_to_job(const Context& context, const std::vector<Event>& events);
+// How long `pause`, which is that of `lock`, still lasts; nullopt if the store does not tell.
+std::optional<Milliseconds> rest_of_pause(const Context& context, const LockName& lock, const Pause& pause);
+
+// Whether records and pauses are kept in the user's home directory, which several hosts may share.
+bool is_default_store(const Context& context);
 
 }  // namespace klock

@@ -113,6 +113,22 @@ void wait_for_setsid(JobOptions& job) {
     job.argv.insert(job.argv.begin() + 1, "-w");
 }
 
+// Sets Claim::job of the first claim, and Plan::job_lock.
+Status plan_record(const RunRequest& request, const Settings& settings, Plan& plan) {
+  const LockName& lock = plan.claims.front().lock;
+  JobRef& record = plan.claims.front().job.emplace(
+      JobRef{.name = request.job.value_or(lock.name),
+             .is_named = request.job.has_value(),
+             .is_reader = request.mode == Mode::shared && !request.job && !request.expect,
+             .time_to_record = settings.store_timeout.value});
+  if (request.expect) record.expect = std::chrono::ceil<Milliseconds>(*request.expect);
+  if (request.job && settings.prefix.value + record.name != lock.key) {
+    KLOCK_TRY(job_lock, make_lock_name(settings.prefix.value, record.name, {}));
+    plan.job_lock = std::move(job_lock);
+  }
+  return {};
+}
+
 }  // namespace
 
 std::vector<std::string> command_of(const RunRequest& request) {
@@ -140,8 +156,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
-  JobRef& record = plan.claims.front().job.emplace(JobRef{plan.claims.front().lock.name});
-  if (request.expect) record.expect = std::chrono::ceil<Milliseconds>(*request.expect);
+  KLOCK_CHECK(plan_record(request, settings, plan));
   plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.job);
   return plan;

@@ -2,7 +2,6 @@
 #include "app/run/run.hpp"
 
 #include "app/acquire/release_rounds.hpp"
-#include "app/jobs/job_lookup.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
@@ -29,21 +28,24 @@ void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
   run.warn(warn_of_denied_signal(denied));
 }
 
-// The end of a run that the store has not seen as a failure.
-Event failed_end(const Run& run, EventKind kind) {
-  Event end = event_of(kind, run.plan.claims.front());
-  end.held = Milliseconds(run.outcome.report.held_ms);
-  end.result = RunResult::failed;
-  end.reason = "exit " + std::to_string(run.outcome.report.exit_status);
-  return end;
-}
-
-// A hold that was removed has no release in which the store could record its end.
-void record_unseen_end(Run& run, const JobOutcome& end) {
-  if (run.locks->lease().joined) return;
-  if (end.exec_error) add_to_job(run.context(), {failed_end(run, EventKind::released)});
-  if (run.locks->first().lost && !end.expired)
-    add_to_job(run.context(), {failed_end(run, end.stop_request ? EventKind::forced : EventKind::lost)});
+// Reports why the command cannot start, if that is so.
+bool prepare_start(Run& run) {
+  if (const auto& missing = run.plan.missing) {
+    std::vector<std::string> hints{mistaken_name_hint(run.request.name),
+                                   missing_program_hint(missing->program), "nothing was acquired"};
+    std::erase(hints, "");
+    run.outcome.cannot_run(missing->program, missing->error, join(hints, "; "), run.teller(run.request.name));
+    return false;
+  }
+  if (!run.request.output) return true;
+  auto output = OutputFile::open(*run.request.output);
+  if (!output) {
+    run.outcome.failed(output.error(), report_failure(run.context().say, run.request.name,
+                                                      run.context().store->describe(), output.error()));
+    return false;
+  }
+  run.output = *std::move(output);
+  return true;
 }
 
 }  // namespace
@@ -88,16 +90,12 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
 Result<bool> plan_run(Run& run) {
   KLOCK_TRY(plan, make_plan(run.request, run.context()));
   run.plan = std::move(plan);
-  if (const auto& missing = run.plan.missing) {
-    std::vector<std::string> hints{mistaken_name_hint(run.request.name),
-                                   missing_program_hint(missing->program), "nothing was acquired"};
-    std::erase(hints, "");
-    run.outcome.cannot_run(missing->program, missing->error, join(hints, "; "), run.teller(run.request.name));
-    add_to_job(run.context(), {event_of(EventKind::acquired, run.plan.claims.front()),
-                               failed_end(run, EventKind::released)});
+  if (!prepare_start(run)) {
+    record_failed_start(run);
     return false;
   }
   JobOptions& job = run.plan.job;
+  job.output_fd = run.output.fd();
   job.original_mask = run.signals.original_mask();
   job.ignore_chld = run.signals.chld_was_ignored();
   job.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
@@ -123,6 +121,7 @@ void release_in_guard(Run& run, bool started) {
   const Fd signals = open_ending_signals();
   release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason,
                  {Interrupt{signals.get()}, store_deadline(run.settings)});
+  record_in_guard(run, started);
 }
 
 void report_work(Run& run, const Work& work) {
@@ -140,7 +139,7 @@ void report_work(Run& run, const Work& work) {
     run.explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =
       std::chrono::floor<Milliseconds>(BootClock::now() - run.locks->lease().acquired_at).count();
-  record_unseen_end(run, work.end);
+  record_work(run, work);
 }
 
 }  // namespace klock

@@ -5,6 +5,7 @@
 
 #include "app/acquire/fallback.hpp"
 #include "app/acquire/lock_set.hpp"
+#include "app/jobs/output_file.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
@@ -32,6 +33,8 @@ struct Run {
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
+  OutputFile output = {};
+  bool has_joined_start = false;  // the run has joined a hold, and records its start and its end itself
   std::unique_ptr<Job> job = {};
 
   // The context of the configured store, or of the fallback once there is one.
@@ -55,12 +58,13 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
                        const std::function<Status(Run&)>& steps, bool is_display_only = false);
 
 // Fills in Run::plan, and makes all checks that need no answer from the store. If the program is missing or
-// not executable, reports that and returns false. Errors: usage, config, system.
+// not executable, or the file of --output cannot be opened, reports that and returns false. Errors: usage,
+// config, system.
 Result<bool> plan_run(Run& run);
 
 // Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
-// arranges for this call. `started` says whether the command was started. Blocks for ten seconds at most,
-// and after an ending signal for no more than --store-timeout.
+// arranges for this call. `started` says whether the command was started. The release takes ten seconds at
+// most, and after an ending signal no more than --store-timeout.
 void release_in_guard(Run& run, bool started);
 
 // What `klock flock` does differently while it waits.
@@ -96,5 +100,12 @@ void release_locks(Run& run, Work& work);
 
 // Decides the outcome and the exit status, and prints what the user has to know.
 void report_work(Run& run, const Work& work);
+
+// The steps call these functions to complete the job's record. Each is best effort; see JobWriter.
+void record_failed_start(const Run& run);                // once the outcome says why plan_run() has failed
+void record_joined_start(Run& run, const Lease& lease);  // `lease` is that of NAME
+void record_no_work(const Run& run);                     // when acquire_locks() has not got all locks
+void record_in_guard(const Run& run, bool started);      // after the release by the guard
+void record_work(Run& run, const Work& work);            // once the outcome is decided
 
 }  // namespace klock

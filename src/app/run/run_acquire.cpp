@@ -3,6 +3,8 @@
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
+#include "app/jobs/job_writer.hpp"
+#include "app/run/pause_check.hpp"
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
 #include "app/wait/waiting.hpp"
@@ -52,10 +54,12 @@ class LockWait {
     const auto own = self_deadlock_.report(context, run_.failed_name(), waits, status);
     if (!own && overdue_.found())
       return run_.outcome.settle("overdue", overdue_.report(context, run_.request));
+    const bool is_checked = pauses_ && !pauses_->paused_name().empty();
     if (options_.on_busy)
       options_.on_busy(busy);
     else if (!own)
-      report_busy(context, run_.failed_name(), busy, waits, status, run_.request.items.size());
+      report_busy(context, is_checked ? pauses_->paused_name() : run_.failed_name(), busy, waits, status,
+                  run_.request.items.size());
     run_.outcome.settle("busy", own.value_or(status));
   }
 
@@ -66,6 +70,12 @@ class LockWait {
                  superseded ? run_.outcome.report.reason
                             : "skipped: " + *run_.request.once + " was " + describe_marker(done.marker));
     run_.outcome.settle(superseded ? "superseded" : "skipped", run_.settings.skip_exit_code.value);
+  }
+
+  // A start that does not get its lock at once has to store --expect itself.
+  void store_expectation(Duration time) {
+    if (!has_stored_)
+      has_stored_ = JobWriter(run_.context(), time).store_expectation(run_.plan.claims.front());
   }
 
  private:
@@ -98,8 +108,11 @@ class LockWait {
     drop_locks();
     progress_.reset();
     LockStore& store = *run_.context().store;
+    pauses_.emplace(
+        run_.context(), run_.plan, [this](const Claim& claim) { return start(claim); },
+        [this](const Lease& lease) { record_joined_start(run_, lease); });
     LockSet& locks =
-        run_.locks.emplace([this](const Claim& claim) { return start(claim); }, run_.plan.claims);
+        run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, store_deadline(run_.settings), interrupt_);
     auto job = Job::prepare(run_.plan.job);
@@ -127,6 +140,7 @@ class LockWait {
   }
 
   Instant show_progress(const std::string& name, const Busy& busy) {
+    if (!progress_) store_expectation(JobWriter::k_brief);
     if (!progress_ || progress_name_ != name)
       progress_.emplace(run_.context().say, name, run_.context().store->describe(), run_.begun);
     progress_name_ = name;
@@ -148,17 +162,25 @@ class LockWait {
   std::optional<NewestWins> newest_;
   std::optional<WaitProgress> progress_;
   std::string progress_name_;
+  std::optional<PauseCheck> pauses_;
+  bool has_stored_ = !run_.request.expect;
 };
 
 }  // namespace
 
 Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
   LockWait wait(run, options);
-  KLOCK_TRY(result, run.fallback.acquire_or_fall_back(run.plan.claims, [&] { return wait.acquire(); }));
-  if (const auto* lease = std::get_if<Lease>(&result)) {
+  auto acquisition = run.fallback.acquire_or_fall_back(run.plan.claims, [&] { return wait.acquire(); });
+  if (const auto* lease = acquisition ? std::get_if<Lease>(&*acquisition) : nullptr) {
     if (run.fallback.is_locked()) run.outcome.acquired(lease->fence);
     return true;
   }
+  // The store has answered, even if only that the claim does not fit the lock's holders.
+  if (acquisition ? !std::holds_alternative<Interrupted>(*acquisition)
+                  : acquisition.error().kind == ErrorKind::config)
+    wait.store_expectation(Duration::max());
+  record_no_work(run);
+  KLOCK_TRY(result, std::move(acquisition));
   if (const auto* busy = std::get_if<Busy>(&result)) {
     wait.report_busy_lock(*busy);
   } else if (const auto* done = std::get_if<Completed>(&result)) {

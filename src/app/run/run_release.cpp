@@ -5,7 +5,7 @@
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/release_rounds.hpp"
 #include "app/acquire/repeated_release.hpp"
-#include "app/jobs/job_lookup.hpp"
+#include "app/jobs/job_writer.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -204,7 +204,7 @@ void record_late_success(Run& run, Instant ended) {
   end.held = std::chrono::floor<Milliseconds>(ended - run.locks->lease().acquired_at);
   end.wall_us = start.wall_us + end.held->count() * 1000;
   end.result = RunResult::succeeded;
-  add_to_job(run.context(), {start, end});
+  JobWriter(run.context()).append(start.job->name, job_line(start) + job_line(end));
 }
 
 }  // namespace
@@ -219,7 +219,7 @@ void release_locks(Run& run, Work& work) {
   const bool completed =
       !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done
-                                 ? "the check of --unless says that the work is done"
+                                 ? k_unless_reason
                                  : describe_end(job) + (job.survivor.empty() ? "" : "; " + job.survivor);
   // NAME is released last, because its marker of --once must not be written if another lock turns out to be
   // lost.

@@ -116,7 +116,9 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock) {
              "warning: this run has joined its caller's hold beside others, so --slots does not limit them",
              "give the inner runs a name of their own");
   run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
+  run.output.begin();
   auto work = run_check_and_command(run, can_lose_lock);
+  run.output.end();
   if (!work) {
     // Stop, wait, release: the job's destructor returns when the guard has stopped all that it has started.
     run.job.reset();

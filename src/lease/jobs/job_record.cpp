@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/jobs/job_record.hpp"
 
-#include "util/text/number.hpp"
-#include "util/text/percent.hpp"
-
 #include <algorithm>
-#include <array>
 #include <set>
 #include <tuple>
 
@@ -13,82 +9,64 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_most_open_runs = 64;
-constexpr std::size_t k_longest_job_reason = 40;
-constexpr std::int64_t k_latest_job_time = std::int64_t{1} << 47;  // keeps sums of untrusted times in range
 
-struct JobLine {
-  std::string_view text;
-  std::int64_t at_ms = 0;
-  EventKind kind = EventKind::acquired;
-  std::optional<Milliseconds> held;
-  std::string_view result, id, reason;
-  std::optional<Milliseconds> expect;
-  std::string_view user, host, key;
-
-  bool is_start() const { return kind == EventKind::acquired; }
-  bool has_result() const { return ends_hold(kind) && !result.empty(); }
-  bool is_success() const {
-    return kind == EventKind::released && result == result_name(RunResult::succeeded);
-  }
+// The positions of the two lines that count of a run. They differ if a later line has corrected the result.
+struct RunLines {
+  std::size_t place;
+  std::size_t result;
 };
 
-std::optional<Milliseconds> time_in_field(std::string_view field) {
-  const auto ms = to_number<std::int64_t>(field);
-  return ms && *ms >= 0 && *ms < k_latest_job_time ? std::optional(Milliseconds(*ms)) : std::nullopt;
-}
-
-std::string field_of_time(std::optional<Milliseconds> time) {
-  return time ? std::to_string(time->count()) : "";
-}
-
-// A later version may add fields.
-std::optional<JobLine> parse_job_line(std::string_view text) {
-  std::array<std::string_view, 10> fields;
-  std::size_t at = 0;
-  for (std::string_view& field : fields) {
-    if (at > text.size()) return std::nullopt;
-    field = text.substr(at, text.find('\t', at) - at);
-    at += field.size() + 1;
-  }
-  const auto& [time, event, held, result, id, reason, expect, user, host, key] = fields;
-  const auto when = time_in_field(time);
-  const auto kind = parse_event_name(event);
-  if (!when || !kind || key.empty()) return std::nullopt;
-  return JobLine{text, when->count(), *kind, time_in_field(held), result, id, reason, time_in_field(expect),
-                 user, host,          key};
-}
-
-std::vector<JobLine> lines_of_job(std::string_view text) {
-  std::vector<JobLine> lines;
-  for (std::size_t at = 0; at < text.size();) {
-    const std::string_view one = text.substr(at, text.find('\n', at) - at);
-    if (const auto line = parse_job_line(one)) lines.push_back(*line);
-    at += one.size() + 1;
-  }
-  return lines;
-}
-
-// The lines that say something, by their positions. Only the last line of a run counts.
+// The lines that say something, by their positions.
 struct JobSummary {
-  std::vector<std::size_t> ended;
-  std::vector<std::size_t> open;
-  std::optional<std::size_t> first, success, expect;
-  std::map<std::string_view, std::size_t> last_of_run;
+  std::map<std::string_view, RunLines> runs;  // by id
+  std::map<std::string_view, std::size_t> outputs;
+  std::vector<RunLines> ended, open;  // the newest first
+  std::optional<RunLines> success, failure;
+  std::optional<std::size_t> first, last, expect, pause;
 };
 
-JobSummary summarize_job(const std::vector<JobLine>& lines) {
+void add_to_run(JobSummary& summary, const std::vector<JobLine>& lines, std::size_t i) {
+  RunLines& run = summary.runs.try_emplace(lines[i].id, RunLines{i, i}).first->second;
+  // A run starts anew if it has had to give its lock back. A repeated start changes nothing.
+  if (lines[i].is_start() != lines[run.place].is_start()) run = {i, i};
+  if (lines[i].has_result()) run.result = i;
+}
+
+JobSummary summarize_job(const std::vector<JobLine>& lines, bool with_readers) {
   JobSummary summary;
-  for (std::size_t i = lines.size(); i-- > 0;) {
+  for (std::size_t i = 0; i < lines.size(); ++i) {
     const JobLine& line = lines[i];
-    if (line.expect && !summary.expect) summary.expect = i;
-    if (line.kind == EventKind::paused) continue;
-    summary.first = i;
-    if (!summary.last_of_run.emplace(line.id, i).second) continue;
-    if (line.is_start() && summary.open.size() < k_most_open_runs) summary.open.push_back(i);
-    if (line.has_result() && summary.ended.size() < k_runs_of_job) summary.ended.push_back(i);
-    if (line.is_success() && !summary.success) summary.success = i;
+    (line.kind == EventKind::paused ? summary.pause : summary.last) = i;
+    if (line.expect) summary.expect = i;
+    if (line.kind == EventKind::paused || (line.is_reader() && !with_readers)) continue;
+    if (!line.output_of().empty()) {
+      summary.outputs[line.output_of()] = i;
+    } else {
+      summary.first = summary.first.value_or(i);
+      add_to_run(summary, lines, i);
+    }
+  }
+  std::vector<RunLines> runs;
+  for (const auto& [id, run] : summary.runs) runs.push_back(run);
+  std::ranges::sort(runs, std::ranges::greater(), &RunLines::place);
+  for (const RunLines& run : runs) {
+    const JobLine& line = lines[run.result];
+    if (line.is_start() && summary.open.size() < k_most_open_runs) summary.open.push_back(run);
+    if (line.is_success() && !summary.success) summary.success = run;
+    if (!line.has_result() || summary.ended.size() == k_runs_of_job) continue;
+    summary.ended.push_back(run);
+    if (!line.is_success() && !summary.failure) summary.failure = run;
   }
   return summary;
+}
+
+// The line with the output of `run`, if the record is to keep that. The output comes before the end if a
+// keeper has taken over the hold.
+std::optional<std::size_t> output_of_run(const JobSummary& summary, const std::vector<JobLine>& lines,
+                                         RunLines run) {
+  const auto output = summary.outputs.find(lines[run.place].id);
+  const bool counts = lines[run.place].is_start() || (summary.failure && summary.failure->place == run.place);
+  return counts && output != summary.outputs.end() ? std::optional(output->second) : std::nullopt;
 }
 
 std::string result_in_words(const JobLine& line) {
@@ -101,29 +79,46 @@ std::string result_in_words(const JobLine& line) {
   return is_status && reason != "exit 0" ? reason : "failed";
 }
 
-JobRun run_of_line(const JobLine& line) {
-  return {job_text(line.id),
-          job_text(line.key),
-          job_text(line.user),
-          job_text(line.host),
-          line.at_ms - line.held.value_or(Milliseconds()).count(),
-          line.held,
-          line.is_success(),
-          result_in_words(line)};
+std::int64_t start_in_line(const JobLine& line) {
+  return line.at_ms - line.held.value_or(Milliseconds()).count();
+}
+
+JobRun run_of_lines(const JobSummary& summary, const std::vector<JobLine>& lines, RunLines run) {
+  const JobLine& line = lines[run.result];
+  const auto output = output_of_run(summary, lines, run);
+  return {.id = job_text(line.id),
+          .hold = job_text(line.hold.empty() ? line.id : line.hold),
+          .key = job_text(line.key),
+          .user = job_text(line.user),
+          .host = job_text(line.host),
+          .start_ms = start_in_line(line),
+          .held = line.held,
+          .succeeded = line.is_success(),
+          .result = result_in_words(line),
+          .output = output ? std::string(end_of_output(job_text(lines[*output].reason))) : "",
+          .place = run.place,
+          .ends_late = line.ends_late()};
 }
 
 std::string shortened_job(std::string_view text) {
-  const std::vector<JobLine> lines = lines_of_job(text);
-  if (lines.empty()) return {};
-  const JobSummary summary = summarize_job(lines);
-  std::set<std::size_t> kept(summary.ended.begin(), summary.ended.end());
-  kept.insert(summary.open.begin(), summary.open.end());
-  kept.insert(lines.size() - 1);
-  // A start must keep its end, or the run would look open.
-  for (const auto& line : {summary.first, summary.success, summary.expect})
-    if (const auto last = line ? summary.last_of_run.find(lines[*line].id) : summary.last_of_run.end();
-        last != summary.last_of_run.end())
-      kept.insert({*line, last->second});
+  const std::vector<JobLine> lines = parse_job_lines(text);
+  std::set<std::size_t> kept;
+  // The job may get or lose its expectation later.
+  for (const bool with_readers : {false, true}) {
+    const JobSummary summary = summarize_job(lines, with_readers);
+    const auto keep = [&](RunLines run) {
+      kept.insert({run.place, run.result, output_of_run(summary, lines, run).value_or(run.place)});
+    };
+    std::ranges::for_each(summary.ended, keep);
+    std::ranges::for_each(summary.open, keep);
+    if (summary.success) keep(*summary.success);
+    for (const auto& line : {summary.first, summary.last, summary.expect, summary.pause}) {
+      if (!line) continue;
+      kept.insert(*line);
+      // A start must keep its end, or the run would look open.
+      if (const auto run = summary.runs.find(lines[*line].id); run != summary.runs.end()) keep(run->second);
+    }
+  }
   std::string shorter;
   for (const std::size_t i : kept) shorter.append("\n").append(lines[i].text);
   return shorter;
@@ -131,56 +126,43 @@ std::string shortened_job(std::string_view text) {
 
 // Servers may disagree on the end of a run. A server that has missed the stop request records a plain
 // release, and a server without the hold records a loss. The holder's correction may reach only a majority.
+// A server that gets the hold only with a renewal records a later start.
 auto precedence_of_line(const JobLine& line) {
   return std::tuple(line.is_success(), line.kind == EventKind::forced, line.kind == EventKind::released,
-                    line.has_result(), line.at_ms);
+                    line.has_result(), line.is_start() ? -line.at_ms : line.at_ms);
+}
+
+// Of two records, that with the smaller value goes first.
+auto worth_of_record(const JobRecord& record) {
+  const bool has_succeeded = record.open.empty() && (record.ended.empty() || record.ended.front().succeeded);
+  return std::tuple(!record.paused_until_ms, record.ended.size() + record.open.size() > 1, !has_succeeded,
+                    record.changed_ms);
 }
 
 }  // namespace
 
-std::string job_field(std::string_view text) {
-  std::string field;
-  for (const char c : text)
-    if (c >= ' ' && c <= '~' && c != '%')
-      field += c;
-    else
-      field += percent_escape(c);
-  return field;
-}
-
-std::string job_text(std::string_view field) {
-  return percent_decode(field).value_or(std::string(field));
-}
-
-std::string job_line_tail(const Event& event) {
-  const bool is_start = event.kind == EventKind::acquired && !event.result_only;
-  return event.id + '\t' + job_field(event.reason.substr(0, k_longest_job_reason)) + '\t' +
-         field_of_time(is_start ? event.job->expect : std::nullopt) + '\t' + job_field(event.who.user) +
-         '\t' + job_field(event.who.host) + '\t' + job_field(event.lock.key);
-}
-
-std::string job_line(const Event& event) {
-  const EventKind kind = event.result_only && !ends_hold(event.kind) ? EventKind::released : event.kind;
-  if (!event.job || (kind != EventKind::acquired && kind != EventKind::paused && !ends_hold(kind))) return {};
-  return '\n' + std::to_string(event.wall_ms()) + '\t' + std::string(event_name(kind)) + '\t' +
-         field_of_time(event.held) + '\t' + std::string(result_name(event.result)) + '\t' +
-         job_line_tail(event);
-}
-
 JobRecord parse_job(std::string_view text) {
-  const std::vector<JobLine> lines = lines_of_job(text);
-  const JobSummary summary = summarize_job(lines);
+  const std::vector<JobLine> lines = parse_job_lines(text);
   JobRecord record;
   record.is_damaged = !parse_job_line(text.substr(text.rfind('\n') + 1));
   if (lines.empty()) return record;
-  for (const std::size_t i : summary.ended) record.ended.push_back(run_of_line(lines[i]));
-  for (const std::size_t i : summary.open) record.open.push_back(run_of_line(lines[i]));
-  if (summary.expect && lines[*summary.expect].expect != Milliseconds())
-    record.expect = lines[*summary.expect].expect;
-  if (summary.success) record.last_success_ms = lines[*summary.success].at_ms;
-  if (summary.first) record.first_start_ms = run_of_line(lines[*summary.first]).start_ms;
-  record.changed_ms = lines.back().at_ms;
-  record.key = job_text(lines.back().key);
+  for (const JobLine& line : lines)
+    if (line.expect) record.expect = line.expect == Milliseconds() ? std::nullopt : line.expect;
+  const JobSummary summary = summarize_job(lines, !record.expect);
+  for (const RunLines run : summary.ended) record.ended.push_back(run_of_lines(summary, lines, run));
+  for (const RunLines run : summary.open) record.open.push_back(run_of_lines(summary, lines, run));
+  if (summary.success) {
+    record.last_success_ms = lines[summary.success->result].at_ms;
+    record.success_place = summary.success->place;
+  }
+  if (summary.first) record.first_start_ms = start_in_line(lines[*summary.first]);
+  if (summary.pause) {
+    const JobLine& pause = lines[*summary.pause];
+    record.paused_until_ms = pause.held ? std::optional(pause.at_ms + pause.held->count()) : std::nullopt;
+  }
+  const JobLine& last = lines[summary.last.value_or(lines.size() - 1)];
+  record.changed_ms = last.at_ms;
+  if (!last.is_named()) record.key = job_text(last.key);
   return record;
 }
 
@@ -189,7 +171,7 @@ JobRecord parse_job(std::string_view text) {
 std::string merge_job_copies(const std::vector<std::string>& copies) {
   std::map<std::pair<std::string_view, bool>, std::vector<JobLine>> alike;
   for (const std::string& copy : copies)
-    for (const JobLine& line : lines_of_job(copy)) alike[{line.id, line.is_start()}].push_back(line);
+    for (const JobLine& line : parse_job_lines(copy)) alike[{line.id, line.is_start()}].push_back(line);
   std::vector<JobLine> lines;
   for (const auto& [run, same] : alike) {
     JobLine line = std::ranges::max(same, {}, precedence_of_line);
@@ -208,16 +190,17 @@ std::string merge_job_copies(const std::vector<std::string>& copies) {
 
 std::vector<JobChange> tidy_jobs(const StoredJobs& jobs) {
   std::set<std::string_view> removed;
-  std::set<std::tuple<bool, std::int64_t, std::string_view>> removable;  // the first goes first
+  std::set<std::pair<decltype(worth_of_record({})), std::string_view>> removable;
   for (const auto& [name, text] : jobs.records) {
     const JobRecord record = parse_job(text);
+    if (record.paused_until_ms > jobs.now_ms) continue;
     if (!record.is_damaged && record.changed_ms + k_job_life.count() < jobs.now_ms)
       removed.insert(name);
     else if (!record.expect)
-      removable.emplace(record.ended.size() + record.open.size() > 1, record.changed_ms, name);
+      removable.emplace(worth_of_record(record), name);
   }
   for (const auto& job : removable)
-    if (jobs.records.size() - removed.size() > k_most_jobs) removed.insert(std::get<std::string_view>(job));
+    if (jobs.records.size() - removed.size() > k_most_jobs) removed.insert(job.second);
   std::vector<JobChange> changes;
   for (const auto& [name, text] : jobs.records)
     if (removed.contains(name))

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: MIT
 // The record of a job: which runs it has had, and how often it should succeed. All functions are pure.
 //
-// A record is ASCII text with one line for each start and end of a run. A store only appends lines, so runs
-// that overlap need not agree on anything. Now and then it lets tidy_jobs() shorten the records. Each line
-// begins with a newline, which ends a damaged line before it, and has these fields, separated by tabs:
-//
-//   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key
+// A record is text with one line (job_line.hpp) for each start and end of a run. A store only appends lines,
+// so runs that overlap need not agree on anything. Now and then it lets tidy_jobs() shorten the records. The
+// order of the lines is the order of the results, whatever their times say.
 #pragma once
 
-#include "lease/event.hpp"
+#include "lease/jobs/job_line.hpp"
 
 #include <map>
 #include <optional>
@@ -23,15 +21,6 @@ inline constexpr Milliseconds k_job_life = std::chrono::days(400);
 // A record of more bytes is due for tidy_jobs(). scripts/base.lua repeats this number and k_job_life.
 inline constexpr std::size_t k_long_record = 4096;
 
-// Percent-encodes all but printable ASCII, for a field or a stored name. job_text() is the inverse.
-std::string job_field(std::string_view text);
-std::string job_text(std::string_view field);
-
-// The line for the event, or "" if the event is of no job, or is neither a start, an end nor a pause.
-std::string job_line(const Event& event);
-// The fields from the id on, for a server that adds the others itself. Precondition: Event::job is set.
-std::string job_line_tail(const Event& event);
-
 struct StoredJobs {
   std::int64_t now_ms = 0;                          // by the store's clock
   std::map<std::string, std::string> records = {};  // by the job's name
@@ -39,13 +28,17 @@ struct StoredJobs {
 
 struct JobRun {
   std::string id;
-  std::string key;  // of its lock
+  std::string hold;  // the id of its hold, which differs from `id` for a joined run
+  std::string key;   // of its lock
   std::string user;
   std::string host;
   std::int64_t start_ms = 0;
   std::optional<Milliseconds> held = {};
   bool succeeded = false;
   std::string result = {};  // such as "exit 1" or "forced"
+  std::string output = {};  // only of the newest failure
+  std::size_t place = 0;    // in the record: of the run's end, or else of its start
+  bool ends_late = false;   // see JobRef
 };
 
 struct JobRecord {
@@ -53,9 +46,13 @@ struct JobRecord {
   std::vector<JobRun> open;   // the runs without an end; their hosts may have died
   std::optional<Milliseconds> expect;
   std::optional<std::int64_t> last_success_ms;
+  std::optional<std::size_t> success_place;  // see JobRun::place
   std::optional<std::int64_t> first_start_ms;
+  // The end of the last pause, only for tidy_jobs(). nullopt: 0.3.0 has paused the job, for an unknown time.
+  std::optional<std::int64_t> paused_until_ms = 0;
+  // These two are from the last line. That of a pause counts only in a record without other lines.
   std::int64_t changed_ms = 0;
-  std::string key;          // of the lock in the last line
+  std::string key;          // of the lock; empty for a run with --job
   bool is_damaged = false;  // the last line cannot be read
 };
 
@@ -73,7 +70,8 @@ struct JobChange {
 };
 
 // Shortens the long records, and removes those that are too old or beyond k_most_jobs. Jobs that have run
-// once go first, and jobs with an expectation never go for lack of room.
+// once go first, and successes before failures. Jobs with an expectation never go for lack of room, and
+// paused jobs never go at all.
 std::vector<JobChange> tidy_jobs(const StoredJobs& jobs);
 // Returns `jobs` after those changes.
 StoredJobs tidied(StoredJobs jobs);

@@ -13,13 +13,14 @@ JobState state_of_job(const JobStatus& job, const JobRecord& record) {
   const auto since_ms = record.last_success_ms ? record.last_success_ms : record.first_start_ms;
   if (job.expect && since_ms && job.now_ms - *since_ms >= job.expect->count()) return JobState::late;
   if (job.current) return JobState::running;
-  return job.runs.empty() || job.runs.front().succeeded ? JobState::ok : JobState::failed;
+  if (job.has_failed) return JobState::failed;
+  return job.last_success_ms ? JobState::ok : JobState::is_new;
 }
 
 }  // namespace
 
 std::string_view job_state_name(JobState state) {
-  constexpr std::array k_states{"paused", "damaged", "late", "running", "failed", "ok"};
+  constexpr std::array k_states{"paused", "damaged", "late", "running", "failed", "ok", "new"};
   return k_states.at(static_cast<std::size_t>(state));
 }
 
@@ -33,7 +34,7 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
                 .runs = record.ended};
   for (JobRun run : record.open) {
     if (!dead.contains(run.id)) {
-      run.held = Milliseconds(now_ms - run.start_ms);
+      run.held = Milliseconds(std::max<std::int64_t>(now_ms - run.start_ms, 0));
       run.result = job_state_name(JobState::running);
       job.current = std::move(run);
     } else {
@@ -41,11 +42,9 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
       job.runs.push_back(std::move(run));
     }
   }
-  // A long run that has failed is newer than the short ones that have succeeded beside it.
-  std::ranges::stable_sort(job.runs, std::ranges::greater(), [](const JobRun& run) {
-    return run.start_ms + run.held.value_or(Milliseconds()).count();
-  });
+  std::ranges::sort(job.runs, std::ranges::greater(), &JobRun::place);
   if (job.runs.size() > k_runs_of_job) job.runs.resize(k_runs_of_job);
+  job.has_failed = !job.runs.empty() && record.success_place < job.runs.front().place;
   job.state = state_of_job(job, record);
   return job;
 }

@@ -7,7 +7,7 @@
 namespace klock {
 
 // The first that applies counts.
-enum class JobState { paused, damaged, late, running, failed, ok };
+enum class JobState { paused, damaged, late, running, failed, ok, is_new };
 std::string_view job_state_name(JobState state);
 
 struct JobStatus {
@@ -19,6 +19,9 @@ struct JobStatus {
   std::optional<Pause> pause = {};
   std::vector<JobRun> runs = {};       // the last results, the newest first
   std::optional<JobRun> current = {};  // the oldest run that is under way
+  bool has_failed = false;             // the last result is a failure, and no skip by --unless has followed
+  LockName lock = {};                  // its name is that of the record, and its pause is that of the job
+  bool is_pool = false;
 };
 
 // `dead` has the ids of the open runs whose holds have ended. Those runs have failed.

@@ -6,7 +6,10 @@
 
 namespace klock {
 
-std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour);
+// `width` is that of the terminal in columns, or 0 to keep all of the table. `with_output` puts the output of
+// each job's last result below its row.
+std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std::size_t width = 0,
+                       bool with_output = false);
 // One message for each job that is late, or whose record is damaged.
 std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& store);
 // For `klock status`: an indented line, or "" if the job has no result.

@@ -18,7 +18,8 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
                       {"user", run.user},
                       {"held_ms", ms_or_null(run.held)},
                       {"succeeded", run.succeeded},
-                      {"result", run.result}});
+                      {"result", run.result},
+                      {"output", text_or_null(run.output)}});
     all.push_back(
         {{"name", job.name},
          {"state", job_state_name(job.state)},

@@ -7,6 +7,7 @@
 #include "output/message.hpp"
 #include "output/table.hpp"
 #include "util/text/number.hpp"
+#include "util/text/split.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
@@ -15,6 +16,8 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_usual_columns = 80;
+constexpr std::size_t k_host_column = 3;
+constexpr std::size_t k_took_column = 4;
 
 // "today 03:00", "Jan 2 06:00", or only the date after half a year, as in ls(1).
 std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
@@ -55,35 +58,63 @@ TableRow job_row(const JobStatus& job) {
   if (!job.current && job.runs.empty()) return row;
   const JobRun& run = job.current ? *job.current : job.runs.front();
   row[2] = day_and_time(run.start_ms, job.now_ms);
-  row[3] = escape_text(run.host.substr(0, run.host.find('.')), 64);
-  if (run.held) row[4] = human_duration(*run.held);
+  row[k_host_column] = escape_text(run.host.substr(0, run.host.find('.')), 64);
+  if (run.held) row[k_took_column] = human_duration(*run.held);
   row[5] = escape_text(run.result, 64);
   return row;
 }
 
 const char* colour_of(JobState state) {
   if (state == JobState::ok) return "\033[32m";
-  if (state == JobState::running) return "\033[36m";
+  if (state == JobState::running || state == JobState::is_new) return "\033[36m";
   return state == JobState::paused ? "\033[33m" : "\033[31m";
+}
+
+std::vector<std::string> output_lines(const JobStatus& job) {
+  std::vector<std::string> lines = split_at(job.has_failed ? job.runs.front().output : "", '\n');
+  for (std::string& line : lines) {
+    if (line.ends_with('\r')) line.pop_back();
+    std::ranges::replace(line, '\t', ' ');
+    line = escape_text(line, SIZE_MAX);
+  }
+  return lines;
+}
+
+std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
+  return display_width(std::ranges::max(aligned(rows, gap), {}, display_width));
+}
+
+void narrow_to(std::size_t width, std::vector<TableRow>& rows) {
+  const auto excess = [&] { return std::max(table_width(rows, 1), width) - width; };
+  for (const std::size_t column : {rows.front().size() - 1, k_took_column})
+    if (excess() > 0)
+      for (TableRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
+  std::size_t longest = 0;
+  for (const TableRow& row : rows) longest = std::max(longest, display_width(row[k_host_column]));
+  longest -= std::min(excess(), longest - rows.front()[k_host_column].size());
+  for (TableRow& row : rows) row[k_host_column] = fit_to_width(row[k_host_column], longest);
 }
 
 }  // namespace
 
-std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour) {
+std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std::size_t width,
+                       bool with_output) {
   if (jobs.empty()) return {};
   std::vector<TableRow> rows{
       {"JOB", "STATE", "LAST RUN", "HOST", "TOOK", "RESULT", "LAST SUCCESS", "RECENT"}};
   for (const JobStatus& job : jobs) rows.push_back(job_row(job));
-  const auto fits = [](const std::string& line) { return display_width(line) <= k_usual_columns; };
-  std::vector<std::string> lines = aligned(rows);
-  if (!std::ranges::all_of(lines, fits))
-    if (auto narrow = aligned(rows, 1); std::ranges::all_of(narrow, fits)) lines = std::move(narrow);
+  if (width != 0) narrow_to(width, rows);
+  const std::size_t room = width != 0 ? width : k_usual_columns;
+  const bool is_tight = table_width(rows, 2) > room && (width != 0 || table_width(rows, 1) <= room);
+  std::vector<std::string> lines = aligned(rows, is_tight ? 1 : 2);
   std::string text = lines.front() + "\n";
   for (std::size_t i = 1; i < lines.size(); ++i) {
     const std::size_t state_at = lines[i].find_first_not_of(' ', rows[i][0].size());
     if (has_colour)
       lines[i].insert(state_at + rows[i][1].size(), "\033[0m").insert(state_at, colour_of(jobs[i - 1].state));
     text += lines[i] + "\n";
+    if (with_output)
+      for (const std::string& line : output_lines(jobs[i - 1])) text += "    " + line + "\n";
   }
   return text;
 }
@@ -100,6 +131,8 @@ std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& sto
     std::string last = job.runs.empty() ? "" : "last run " + describe_job_run(job.runs.front());
     if (job.current)
       last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);
+    if (const auto output = output_lines(job); !output.empty())
+      last += (job.current ? "; the failed run wrote: " : ": ") + output.back();
     text += about(job.name, what, store, last) + "\n";
   }
   return text;

@@ -105,6 +105,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Status record(const Event& event, Instant, Interrupt) override {
     if (const std::string line = job_line(event); !line.empty())
       static_cast<void>(jobs_.append(event.job->name, line));
+    if (event.job_only) return {};
     auto logged = events_.append(event);
     if (!is_counted(event.kind)) return logged;
     auto counted = statistics_.add(group_of(event.lock.name, event.group), event);

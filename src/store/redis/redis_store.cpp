@@ -74,6 +74,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   }
   Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) override;
   Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) override;
+  bool may_be_releasing(const std::string& key, std::int64_t now_ms, Instant deadline) override;
   Result<bool> forget_job(const std::string& name, Instant deadline) override;
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override;
   Result<bool> resume(const LockName& lock, Instant deadline) override {
@@ -83,6 +84,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
  private:
   Io<std::vector<LockName>> known_locks(Instant deadline, Interrupt interrupt);
   std::unique_ptr<FallbackSession> session_for(Claim claim) const {
+    if (claim.job) claim.job->ends_late = std::holds_alternative<ClusterUrl>(topology_);
     return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
@@ -227,8 +229,20 @@ Status Store::append_to_job(const std::string& name, const std::string& lines, I
   const std::string key = jobs_key(prefix_);
   const JobRecords records{client, key, deadline};
   if (auto done = records.append(name, lines); !done) return Unexpected(plain_error(std::move(done).error()));
-  records.tidy(JobRecords::k_all);
+  // Only a new record can be one too many.
+  const std::string record = records.read(name).value_or(StoredJobs{}).records[name];
+  if (record == lines) records.tidy(JobRecords::k_all);
+  if (record.size() > k_long_record) records.tidy(name);
   return {};
+}
+
+// Where ends are recorded late, a release leaves the lock in the index. A reader may lack ZSCORE.
+bool Store::may_be_releasing(const std::string& key, std::int64_t now_ms, Instant deadline) {
+  const auto index =
+      common_client(idle_).command({"ZRANGE", index_key(prefix_), "0", "-1", "WITHSCORES"}, deadline, {});
+  for (std::size_t i = 0; index && i < index->items.size(); i += 2)
+    if (index->text_at(i) == key) return index->number_at(i + 1) >= now_ms;
+  return !index;
 }
 
 Result<bool> Store::forget_job(const std::string& name, Instant deadline) {

@@ -40,7 +40,9 @@ Election elect(const Answers<Attempt>& votes) {
     if (const auto* lease = std::get_if<Lease>(&vote)) {
       std::uint64_t& fence = lease->joined ? joined_fence : election.fence;
       fence = std::max(fence, lease->fence);
-      if (lease->joined) joined_until.push_back(lease->deadline);
+      if (!lease->joined) return;
+      joined_until.push_back(lease->deadline);
+      election.joined_id = lease->joined_id;
     } else if (const auto* busy = std::get_if<Busy>(&vote); busy != nullptr && busy->holder) {
       const std::size_t count = ++others[busy->holder->id];
       if (count <= election.most_of_another) return;

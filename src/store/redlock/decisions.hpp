@@ -21,6 +21,7 @@ struct Election {
   std::optional<Instant> joined_until = {};  // until when a majority keeps the joined hold
   std::optional<Holder> holder = {};         // the other client with the most votes
   bool cooldown = false;
+  std::string joined_id = {};       // see Lease
   std::optional<Pause> pause = {};  // set if the paused and the failed servers leave no majority
   std::size_t most_of_another = 0;  // how many servers have named `holder`
 

@@ -194,7 +194,7 @@ Lease RedlockSession::joined(const Answers<Attempt>& votes, const Election& elec
       [ours = ours_, until](redis::ScriptSession& session, std::size_t i, Interrupt over)
           -> Result<Released> { return ours[i] ? Released::gone : session.return_vote(until, over); },
       [](const auto&) { return Enough::yes; }, {until, {}, true}, Interrupt{}, interrupted);
-  return Lease{BootClock::now(), *election.joined_until, election.fence, true};
+  return Lease{BootClock::now(), *election.joined_until, election.fence, true, election.joined_id};
 }
 
 Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {

@@ -101,7 +101,9 @@ class Store final : public LockStore, History, Diagnostics, JobStore, Connection
     return {};
   }
   Result<bool> forget_job(const std::string& name, Instant deadline) override {
-    return change_jobs([=](JobStore& jobs, Instant until) { return jobs.forget_job(name, until); }, deadline);
+    // A single copy would bring the job back.
+    return change_jobs([=](JobStore& jobs, Instant until) { return jobs.forget_job(name, until); }, deadline,
+                       true);
   }
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override {
     KLOCK_CHECK(change_jobs(
@@ -115,8 +117,8 @@ class Store final : public LockStore, History, Diagnostics, JobStore, Connection
 
  private:
   // Needs a majority, and returns whether any server has answered with true.
-  Result<bool> change_jobs(const std::function<Result<bool>(JobStore&, Instant)>& change,
-                           Instant deadline) const;
+  Result<bool> change_jobs(const std::function<Result<bool>(JobStore&, Instant)>& change, Instant deadline,
+                           bool needs_all = false) const;
   std::unique_ptr<RedlockSession> session_for(Claim claim) const {
     return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
   }
@@ -291,12 +293,17 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
 }
 
 Result<bool> Store::change_jobs(const std::function<Result<bool>(JobStore&, Instant)>& change,
-                                Instant deadline) const {
+                                Instant deadline, bool needs_all) const {
   const auto call = [change](LockStore& store, std::size_t, Instant until, Interrupt) {
     return change(*store.facets().jobs, until);
   };
   ServerStores stores(url_, prefix_);
   KLOCK_TRY(answers, ask<bool>(stores, call, deadline, {}, k_server_time, k_server_time));
+  for (std::size_t i = 0; needs_all && i < answers.size(); ++i) {
+    if (answers[i] && *answers[i]) continue;
+    const Error error = answers[i] ? answers[i]->error() : Error{ErrorKind::unreachable, "no answer"};
+    return failure(error.kind, names_[i] + ": " + error.what, "this needs every server, so repeat it later");
+  }
   return count(answers, [](bool answer, std::size_t) { return answer; }).yes > 0;
 }
 

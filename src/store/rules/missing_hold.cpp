@@ -61,6 +61,7 @@ bool restore_own(Draft& draft, Entry hold) {
   // A joined run has restored the hold, and could not know that we still keep it.
   if (stored->state != State::left || stored->stop) return false;
   hold.expires = std::max(hold.expires, draft.end_of(*stored));
+  draft.log(EventKind::reclaimed, hold).result_only = true;  // for the job's record
   draft.put(std::move(hold));
   return true;
 }

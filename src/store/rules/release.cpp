@@ -90,7 +90,11 @@ class ReleaseRule {
     mark();
     const RunResult result = result_of(claim_, caller_.started, end_.succeeded);
     if (draft_.joined_to(hold).empty()) return end_hold(hold, kind, result, end_.reason);
-    if (result != RunResult::none) draft_.log_end(kind, hold, result).result_only = true;
+    if (result != RunResult::none || claim_.job) {
+      Event& event = draft_.log_end(kind, hold, result);
+      event.result_only = true;
+      event.reason = end_.reason;
+    }
     if (claim_.by_token) draft_.wake_holders(hold);
     // The joined runs still have to see a forced stop.
     if (kind == EventKind::forced) hold.stop = reply_.result.stop;

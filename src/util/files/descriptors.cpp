@@ -104,6 +104,10 @@ void close_all_but(const std::vector<int>& kept) {
   close_each_above_standard([&](int fd) { return !is_among(kept, fd); });
 }
 
+bool redirect_output(int fd) {
+  return fd < 0 || (dup2(fd, STDOUT_FILENO) >= 0 && dup2(fd, STDERR_FILENO) >= 0);
+}
+
 void detach_stdio(int harmless) {
   Fd null(open("/dev/null", O_RDWR | O_CLOEXEC));
   const int source = null ? null.get() : harmless;

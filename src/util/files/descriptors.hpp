@@ -33,6 +33,10 @@ void close_descriptors_of_caller();
 // Closes every descriptor above 2 except `kept`, in which -1 is ignored.
 void close_all_but(const std::vector<int>& kept);
 
+// Makes descriptors 1 and 2 copies of `fd`, which is above 2, or does nothing for -1. Only makes system
+// calls. Returns false, with errno, on failure.
+bool redirect_output(int fd);
+
 // Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, they become copies of `harmless`, which
 // must be a descriptor that nothing can be written to.
 void detach_stdio(int harmless);

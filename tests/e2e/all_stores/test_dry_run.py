@@ -57,6 +57,7 @@ def test_the_json_has_the_fields_of_the_manual(on_redis, redis):
     del report["unread_files"]
     assert report == {"store": redis.url, "source": "KLOCK_URL", "host_only": False, "locks": [{"name": "n", "key": "k", "state": "free"}],
                       "mode": "slots", "slots": 2, "ttl_ms": 120_000, "survives_ms": 100_000, "once": None, "completed": None,
+                      "min_hold_ms": None, "job": None, "expect_ms": None, "output": None,
                       "command": "/bin/echo", "unread_variables": ["KLOCK_TEST_MARK"], "result": "run", "reason": None}
 
 

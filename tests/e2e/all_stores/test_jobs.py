@@ -26,7 +26,7 @@ def test_each_kind_of_end_is_a_result(anywhere):
     assert story(anywhere) == ["failed", "exit 0", "exit 3", "exit 127", "exit 126", "max-hold", "signal TERM"]
     job = jobs(anywhere)["n"]
     assert list(job) == ["name", "state", "expect_ms", "last_success", "paused", "runs"]
-    assert list(job["runs"][0]) == ["start", "host", "user", "held_ms", "succeeded", "result"]
+    assert list(job["runs"][0]) == ["start", "host", "user", "held_ms", "succeeded", "result", "output"]
     assert (job["expect_ms"], job["paused"], job["runs"][0]["host"]) == (None, None, os.uname().nodename)
     assert job["runs"][1]["held_ms"] >= 50 and job["runs"][-1]["start"] <= job["last_success"] <= job["runs"][-2]["start"]
     assert re.search(r"\nn +failed .* ago +\+xxxxx\n", anywhere.run("jobs").out)
@@ -215,9 +215,10 @@ def test_a_silent_store_does_not_change_the_status_of_a_missing_command(on_redis
 @on("local", "redis", "postgres")
 def test_names_that_are_used_once_push_out_no_regular_job(anywhere, kind, sites):
     script = """klock run twice true; klock run twice true; klock run --expect 1d early true
+                klock run bad false; klock run held true; klock pause held script --for 1h
                 seq 1500 | xargs -P2 -I{} klock run order:{} true; klock run --expect 1d last true"""
     assert shells.start(anywhere, script).wait(200) == 0
     found = jobs(anywhere)
-    assert len(found) == 1000 and {"twice", "early", "last"} < set(found)
+    assert len(found) == 1000 and {"twice", "early", "last", "bad", "held", "script"} < set(found)
     if kind == "redis":
         assert sites(kind).client().hlen("{" + anywhere.env["KLOCK_PREFIX"] + "}:jobs") < 1300

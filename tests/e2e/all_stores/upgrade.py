@@ -26,6 +26,11 @@ def beside(*releases):
     return pytest.mark.parametrize("release, kind", cases)
 
 
+def without_output(found):
+    """The jobs with the fields that 0.3.0 has."""
+    return {name: {**job, "runs": [{**run, "output": None} for run in job["runs"]]} for name, job in found.items()}
+
+
 beside_each = beside(*RELEASES)
 
 
@@ -223,7 +228,7 @@ def test_both_add_to_one_record_of_a_job_and_read_the_same(both):
     wait_until(lambda: story(other, "m")[0] == "running", what="the start is recorded")
     assert other.run("force-release", "--yes", "m").status == 0 and holder.wait() == 79
     assert story(other, "m") == ["failed", "exit 0", "exit 3", "forced"] and jobs(other)["m"]["expect_ms"] == 3600000
-    assert jobs(one) == jobs(other) and other.run("jobs", "--check").status == 0
+    assert without_output(jobs(one)) == without_output(jobs(other)) and other.run("jobs", "--check").status == 0
     assert one.run("run", "--expect", "1ms", "m", "false").status == 1
     assert other.run("jobs", "--check").out.startswith("m: late")
     assert other.run("jobs", "--forget", "m").status == 0 and list(jobs(one)) == ["n"]
@@ -262,3 +267,29 @@ def test_a_pause_of_the_other_version_is_obeyed_shown_and_ended(both):
     assert story(other)[0] == "paused" and jobs(other)["n"]["paused"] == jobs(one)["n"]["paused"]
     assert other.run("resume", "n").status == 0 and one.run("resume", "n").status == 1
     assert one.run("run", "-n", "n", "true").status == 0
+
+
+@beside(V0_3)
+def test_the_old_version_finds_no_damage_and_no_false_run_in_new_lines(store, old):
+    assert store.run("run", "--output", "log", "n", "-c", "echo full; exit 3").status == 3
+    assert story(old) == ["failed", "exit 3"]
+    assert store.run("pause", "n*", "--for", "1h").status == 0 and old.run("run", "n", "true").status == 75
+    assert store.run("run", "--expect", "1h", "n", "true").status == 75 and jobs(old)["n"]["expect_ms"] == 3600000
+    assert store.run("resume", "n*").status == 0 and story(old) == ["failed", "exit 3"]
+    shown = store.run("run", "m", store.path, "run", "--job", "n", "m", old.path, "jobs", "n").out
+    assert " exit 3 " in shown and story(old) == ["ok", "exit 3", "exit 0"]
+    for _ in range(40):
+        assert old.run("run", "-s", "n", "false").status == 1
+    assert story(store) == ["failed"] + ["exit 1"] * 10 and jobs(store)["n"]["expect_ms"] == 3600000
+
+
+@beside(V0_3)
+def test_a_pattern_waits_for_an_old_run_and_leaves_an_old_pause(store, old):
+    holder = old.hold("gpu", "--one-of", "0-1")
+    wait_until(lambda: jobs(store), what="the start is recorded")
+    pause(old, "mailing")
+    pause(old, "app:*")
+    assert store.run("pause", "*", "--for", "2h", "-w", "0").status == 75
+    let_go(holder)
+    assert store.run("pause", "*", "--for", "2h", "-w", "1m").status == 0 and store.run("resume", "*", "app:*").status == 0
+    assert [name for name, job in jobs(old).items() if job["paused"]] == ["mailing"]

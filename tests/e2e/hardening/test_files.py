@@ -19,6 +19,10 @@ FULL_LOG = f"{HERE} n true; truncate -s 2M here/events.log"
 
 # Who, what he runs, the file that `look` looks at, its owner, its mode.
 MADE = {
+    "output_file.cpp": [
+        ("root", "install -o 1 -m 604 /dev/null a; klock run --output a n echo; test -s a; look", "a", 1, 0o604),
+        ("nobody", "klock run --output a n true; look", "a", NOBODY, lambda umask: 0o666 & ~umask),
+    ],
     "access.cpp change_owner.cpp": [
         ("nobody", f"{GROUP} n true; look", "group/new", NOBODY, 0o2775),
         ("nobody", "klock run n true; look", STATE, NOBODY, 0o700),

@@ -102,6 +102,74 @@ TEST(JobRecord, NamesThatWereUsedOnceGoFirstAndAllGoWithAge) {
   EXPECT_EQ(tidied(jobs).records.size(), 1U);
 }
 
+TEST(JobRecord, TheLinesThatOlderVersionsLackAreRead) {
+  const JobRecord record = parse_job(
+      "\n10\twaiting\t\t\ta.expect\t\t500\tann\tdb1\tklock:n\t"
+      "\n20\treleased\t1\t\tb\tthe check of --unless says that the work\t\tann\tdb1\tklock:n\t"
+      "\n30\treleased\t1\tfailed\tc\texit 3\t\tann\tdb1\tklock:n\t"
+      "\n31\twaiting\t\t\tc.output\tdisk%0Afull\t\tann\tdb1\tklock:n\t"
+      "\n40\treleased\t1\tsucceeded\td\texit 0\t\tann\tdb1\tklock:n\tR"
+      "\n50\twaiting\t\t\te\t\t\tann\tdb1\tklock:other\tNL\touter"
+      "\n60\tpaused\t100\t\tf\t\t\t\t\tklock:n\t");
+  EXPECT_EQ(record.first_start_ms, 10);
+  EXPECT_EQ(record.expect, Milliseconds(500));
+  EXPECT_EQ(record.last_success_ms, 20);
+  EXPECT_EQ(record.ended.at(0).output, "disk\nfull");
+  EXPECT_EQ(record.open.at(0).hold, "outer");
+  EXPECT_TRUE(record.open.at(0).ends_late);
+  EXPECT_EQ(record.key, "");
+  EXPECT_EQ(record.paused_until_ms, 160);
+}
+
+TEST(JobRecord, AFailureAfterTheClockWasSetBackIsTheLastResult) {
+  const JobStatus job =
+      judged(line_of_run(1, 3'600'000, RunResult::succeeded) + line_of_run(2, 5, RunResult::failed), 10);
+  EXPECT_EQ(job.state, JobState::failed);
+  EXPECT_FALSE(job.runs.front().succeeded);
+}
+
+TEST(JobRecord, ALaterEndOfARunNeitherErasesNorMovesItsResult) {
+  const std::string no_result = "\n20\treleased\t5\t\t1\t\t\tann\tdb1\tklock:n";
+  const std::string failure = line_of_run(1, 40, RunResult::failed);
+  EXPECT_EQ(judged(failure + no_result).state, JobState::failed);
+  EXPECT_EQ(judged(no_result + line_of_run(2, 30, RunResult::succeeded) + failure).state, JobState::ok);
+}
+
+TEST(JobRecord, OutputIsCutBetweenCharacters) {
+  std::string euros;
+  for (int i = 0; i < 500; ++i) euros += "\u20ac";
+  EXPECT_EQ(end_of_output(euros + "\r\n\n"), euros.substr(0, 999));
+  EXPECT_EQ(end_of_output(" \n"), "");
+}
+
+TEST(JobRecord, FailuresAndPausesOutlastNewerSuccesses) {
+  StoredJobs jobs{.now_ms = 2000};
+  jobs.records["failed"] = line_of_run(1, 1, RunResult::failed);
+  jobs.records["paused"] = "\n1\tpaused\t5000\t\t1\t\t\t\t\tklock:n";
+  jobs.records["by 0.3.0"] = "\n1\tpaused\t\t\t1\tfor 1h\t\tann\tdb1\tklock:n";
+  jobs.records["resumed"] = jobs.records["paused"] + "\n2\tpaused\t0\t\t2\t\t\t\t\tklock:n";
+  for (int i = 10; i < 1100; ++i) jobs.records[std::to_string(i)] = line_of_run(i, i, RunResult::succeeded);
+  jobs = tidied(jobs);
+  for (const char* name : {"failed", "paused", "by 0.3.0"}) EXPECT_TRUE(jobs.records.contains(name)) << name;
+  EXPECT_FALSE(jobs.records.contains("resumed"));
+}
+
+TEST(JobRecord, ANarrowTableLosesRecentThenTookThenPartOfTheHost) {
+  JobStatus job = judged(line_of_run(1, 1000, RunResult::succeeded), 2000);
+  job.name = "a-long-name";
+  job.runs.front().host = "web-production-01";
+  std::vector<std::string> losses;
+  for (std::size_t width = 100; width >= 54; --width) {
+    std::istringstream table(jobs_table({job}, false, width));
+    for (std::string line; std::getline(table, line);) EXPECT_LE(line.size(), width) << line;
+    for (const char* word : {"a-long-name", "web-production-01", "TOOK", "RECENT"})
+      if (table.str().find(word) == std::string::npos && std::ranges::count(losses, word) == 0)
+        losses.emplace_back(word);
+  }
+  EXPECT_EQ(losses, (std::vector<std::string>{"RECENT", "TOOK", "web-production-01"}));
+  EXPECT_NE(jobs_table({job}, false, 1).find(job.name), std::string::npos);
+}
+
 TEST(JobRecord, CopiesCompleteEachOther) {
   const std::string first = line_of_run(1, 20, RunResult::failed);
   const std::string second = line_of_run(2, 30, RunResult::succeeded);

@@ -80,7 +80,8 @@ Result<Step> Admission::join_as_guest() {
   if (!entered) return Step::busy;
   state_.guest = true;
   state_.joined = hold->id;
-  state_.lease = Lease{BootClock::now(), k_never, hold->fence, true};
+  state_.lease = Lease{BootClock::now(), k_never, hold->fence, true, hold->id};
+  state_.lease->is_guest = true;
   return Step::held;
 }
 

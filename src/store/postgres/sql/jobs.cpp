@@ -92,8 +92,8 @@ Status tidy_job_rows(Database& database, const std::string& prefix, Limits limit
   Values values;
   const std::string ours = "lock = " + jobs_of_prefix(values, prefix);
   const std::string due = ours + " AND (octet_length(data) > " + std::to_string(k_long_record) +
-                          " OR (SELECT count(*) FROM klock.marks WHERE " + ours + ") > " +
-                          std::to_string(k_most_jobs) + ")";
+                          " OR (SELECT count(*) FROM klock.marks WHERE " + ours + " AND expires_us > " +
+                          k_now_us + ") > " + std::to_string(k_most_jobs) + ")";
   KLOCK_TRY(jobs, select_jobs(database, values, due, limits));
   std::vector<std::string> names;
   std::vector<std::string> befores;

@@ -90,6 +90,12 @@ const Event* job_event(const Change& change) {
   return last == change.events.rend() ? nullptr : &*last;
 }
 
+std::string job_lines(const Change& change) {
+  std::string lines;
+  for (const Event& event : change.events) lines += job_line(event);
+  return lines;
+}
+
 // One statement whose first part, `won`, has a row if the record is unchanged. The other parts depend on it.
 class ChangeStatement {
  public:
@@ -113,10 +119,10 @@ class ChangeStatement {
              insert_events(values_, prefix_, change_.events, with_fence("data", "fence", "won.fence")) +
              ", won)";
     if (const Event* const event = job_event(change_); with_job && (has_all_parts_ || event != nullptr))
-      sql += ", job AS (" +
-             append_job_sql(values_, prefix_, event ? event->job->name : "", event ? job_line(*event) : "",
-                            " FROM won") +
-             ")";
+      sql +=
+          ", job AS (" +
+          append_job_sql(values_, prefix_, event ? event->job->name : "", job_lines(change_), " FROM won") +
+          ")";
     // A loser keeps the row locked until it has committed. If it waited for the disk or a standby too, each
     // change would cost one such wait for every rival.
     sql += " SELECT fence, set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") +

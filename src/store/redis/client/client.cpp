@@ -308,7 +308,7 @@ Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt inter
   }
   auto answer = with_retry([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
                            deadline, interrupt);
-  if (event_buffer_) event_buffer_->write();
+  if (event_buffer_) event_buffer_->write(answer ? call.time_to_log : Duration(), interrupt);
   return answer;
 }
 
@@ -336,7 +336,7 @@ Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt int
   with_text_ = !reply;
   if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
   if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
-  if (event_buffer_) event_buffer_->write();
+  if (event_buffer_) event_buffer_->write(reply ? call.time_to_log : Duration(), interrupt);
   return reply;
 }
 

@@ -37,6 +37,7 @@ struct ScriptCall {
   // The script nearly always writes to the common keys. On a Cluster the client then connects to their server
   // while it waits for the script's answer.
   bool logs = false;
+  Duration time_to_log{};  // on a Cluster; see ClusterEventBuffer::write()
 };
 
 // The call of the script that takes these arguments, such as a scripts::Acquire.

@@ -17,8 +17,10 @@ bool had_no_effect(Cause cause) {
          cause == Cause::split;
 }
 
-ScriptCall notes_call(const std::vector<std::string>& keys, const std::vector<std::string_view>& updates) {
-  return script_call(scripts::Notes{.updates = updates}, {}, {keys.begin(), keys.end()});
+ScriptCall notes_call(const std::vector<std::string>& keys, std::string_view doubtful,
+                      const std::vector<std::string_view>& updates) {
+  return script_call(scripts::Notes{.doubtful = doubtful, .updates = updates}, {},
+                     {keys.begin(), keys.end()});
 }
 
 }  // namespace
@@ -36,25 +38,35 @@ ClusterEventBuffer::~ClusterEventBuffer() {
 void ClusterEventBuffer::connect_meanwhile() {
   if (connecting_.reserve() != 0) return;
   connecting_.run([this, deadline = BootClock::now() + k_time] {
-    static_cast<void>(client_->call(notes_call(keys_, {}), deadline, Interrupt{}));
+    static_cast<void>(client_->call(notes_call(keys_, "0", {}), deadline, Interrupt{}));
   });
 }
 
 void ClusterEventBuffer::keep(std::string packed) {
-  if (kept_.size() == k_most_kept) kept_.pop_front();
+  if (kept_.size() == k_most_kept) {
+    kept_.pop_front();
+    if (doubtful_ > 0) --doubtful_;
+  }
   kept_.push_back(std::move(packed));
 }
 
-void ClusterEventBuffer::write() {
+void ClusterEventBuffer::write(Duration time, Interrupt interrupt) {
   const Instant now = BootClock::now();
+  const bool is_long = time > k_time;
+  const Instant deadline = now + (is_long ? time : k_time);
+  if (!is_long) interrupt = {};
   connecting_.join();
-  if (kept_.empty() || now < not_before_) return;
-  const ScriptCall call = notes_call(keys_, {kept_.begin(), kept_.end()});
-  const auto written = client_->call(call, now + k_time, Interrupt{});
-  if (written) JobRecords{*client_, keys_.back(), now + k_time}.tidy(written->text_at(1));
-  if (!written) not_before_ = BootClock::now() + k_rest;
-  // Keep the updates only if they certainly were not written: an event must not be logged twice.
-  if (written || !had_no_effect(written.error().cause)) kept_.clear();
+  if (kept_.empty() || (!is_long && now < not_before_)) return;
+  const std::string doubtful = std::to_string(doubtful_);
+  const ScriptCall call = notes_call(keys_, doubtful, {kept_.begin(), kept_.end()});
+  if (const auto written = client_->call(call, deadline, interrupt)) {
+    JobRecords{*client_, keys_.back(), deadline, interrupt}.tidy(written->text_at(1));
+    kept_.clear();
+    doubtful_ = 0;
+  } else {
+    not_before_ = BootClock::now() + k_rest;
+    if (!had_no_effect(written.error().cause)) doubtful_ = kept_.size();
+  }
 }
 
 }  // namespace klock::redis

@@ -5,6 +5,7 @@
 
 #include "store/redis/client/route.hpp"
 #include "util/clock.hpp"
+#include "util/interrupt.hpp"
 #include "util/threads/parked_thread.hpp"
 
 #include <deque>
@@ -18,8 +19,8 @@ namespace klock::redis {
 class Client;
 
 // A lock's script cannot write to the slot of the index, the log and the statistics. So it returns its
-// updates, and this class writes them with scripts/notes.lua. Updates that certainly were not written are
-// kept for the next write(), up to a limit. Updates that may have been written are dropped. An event that is
+// updates, and this class writes them with scripts/notes.lua. Updates that are not confirmed are kept for the
+// next write(), up to a limit. An event that may have been logged is not logged again. An event that is
 // written late keeps its original time. One thread at a time may use a buffer.
 class ClusterEventBuffer {
  public:
@@ -36,12 +37,14 @@ class ClusterEventBuffer {
   void keep(std::string packed);
 
   // Writes the stored updates. Best effort: takes 300 ms at most, and does nothing for 3 s after a failure.
-  void write();
+  // With a longer `time`, tries for that long in any case, unless the interrupt is raised.
+  void write(Duration time = {}, Interrupt interrupt = {});
 
  private:
   const std::vector<std::string> keys_;
   const std::unique_ptr<Client> client_;
   std::deque<std::string> kept_;
+  std::size_t doubtful_ = 0;  // so many at the front of `kept_` may have been written
   Instant not_before_{};
   ParkedThread connecting_;
 };

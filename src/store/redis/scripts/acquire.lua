@@ -264,7 +264,7 @@ if ONCE ~= K and not (place and holder_of(token)) then
 end
 local covered = not place and join()
 if covered then return covered end
-local pause = not (place and holder_of(token)) and redis.pcall('GET', PAUSE)
+local pause = Arg.changes_mode == Flag.no and not (place and holder_of(token)) and redis.pcall('GET', PAUSE)
 if type(pause) == 'string' and pause ~= '' then
   if how ~= How.vote then log_no_lock('timed_out', 'it is paused') end
   return {'paused', pause}

@@ -47,7 +47,8 @@ end
 
 -- Appends a line to the record of a job (lease/jobs/job_record.hpp). `job` is its name, a tab and the client's part of the line.
 -- Returns what the client should tidy, or nil: the name if this record is long, and a space for all records after 50 new ones.
-local function write_job(job, at, what, held, result)
+-- If `insert` is given, that function puts the line into the record, and returns the new record.
+local function write_job(job, at, what, held, result, insert)
   local name, rest = string.match(job, '^([^\t]+)(.*)$')
   local before = JOBS and name and (redis.pcall('HGET', JOBS, name) or '')
   if type(before) ~= 'string' then return nil end
@@ -57,7 +58,8 @@ local function write_job(job, at, what, held, result)
     if not string.find(count.err, 'not an integer', 1, true) then return nil end
     redis.pcall('HDEL', JOBS, '')
   end
-  redis.pcall('HSET', JOBS, name, before .. '\n' .. text(at) .. '\t' .. what .. '\t' .. held .. '\t' .. result .. rest)
+  local line = '\n' .. text(at) .. '\t' .. what .. '\t' .. held .. '\t' .. result .. rest
+  redis.pcall('HSET', JOBS, name, insert and insert(before, line, at) or before .. line)
   if before == '' or what == 'acquired' then redis.pcall('PEXPIRE', JOBS, '34560000000') end
   if what == 'acquired' then return nil end
   if #before > 4096 then return name end

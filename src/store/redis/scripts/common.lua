@@ -202,10 +202,10 @@ end
 -- Maps the caller's token to its `job` for write_job(). `untidy` is what that function has returned.
 local jobs, untidy = {}, nil
 
-local function log_job(what, token, entry, result)
-  if (jobs[token] or '') == '' or not (what == 'acquired' or what == '' or ends[what]) then return end
+local function log_job(what, job, entry, result)
+  if (job or '') == '' or not (what == 'acquired' or what == '' or ends[what]) then return end
   local held = what ~= 'acquired' and entry.since and text(math.max(now - entry.since, 0)) or ''
-  local line = {jobs[token], now, what == '' and 'released' or what, held, result}
+  local line = {job, now, what == '' and 'released' or what, held, result}
   if notes then notes[#notes + 1] = {now, 'job', line} else untidy = write_job(unpack(line)) end
 end
 
@@ -214,7 +214,7 @@ local function log(what, token, entry, facts, likely)
   local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
                  result_of(what, token, entry), likely}
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
-  log_job(what, token, entry, event[9])
+  log_job(what, jobs[token], entry, event[9])
 end
 
 -- Logs the end of a hold. Only the script that removes the hold's entry from HOLDERS, or starts its cooldown,

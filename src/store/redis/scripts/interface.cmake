@@ -62,6 +62,7 @@ klock_script(acquire Acquire ${lock_parts} FAST_PATH short_acquire
     was_queued    # Flag: we were in the queue, which allows the reply 'forgotten'
     passes_queue  # Flag: see Claim::passes_queue
     downgrades    # Flag: see Claim::downgrades
+    changes_mode  # Flag: see Claim::changes_mode
   LIST
     ancestors     # the tokens of our ancestors' holds
 )
@@ -80,6 +81,7 @@ klock_script(renew Renew ${lock_parts}
     result          # the run's result, to be counted if the hold is lost
     revoked         # as for acquire
     end_to_shorten  # the `end` from an earlier reply, which allows this call to shorten that lease ('': none)
+    job             # as for acquire, in case the hold is restored
 )
 
 klock_script(release Release ${lock_parts} FAST_PATH short_release
@@ -99,7 +101,8 @@ klock_script(release Release ${lock_parts} FAST_PATH short_release
     state        # the HoldState of our entry in HOLDERS
     result       # the run's result: 'succeeded', 'failed' or ''
     sent_at      # when this release was sent; see revoke_releases() in common.lua
-    job          # as for acquire
+    job          # as for acquire, but for the end
+    job_start    # as `job` for renew
 )
 
 klock_script(settle Settle ${lock_parts}
@@ -129,8 +132,10 @@ klock_script(note Note ${lock_parts}
 )
 
 klock_script(notes Notes BASE base LIBRARY open log
+  ARGUMENTS
+    doubtful  # how many of the first updates may have been written already
   LIST
-    updates  # each item is the packed list of updates that one script has returned
+    updates   # each item is the packed list of updates that one script has returned
 )
 
 klock_script(hold_on HoldOn

@@ -8,7 +8,19 @@ INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS = unpack(KEYS)
 local untidy
 -- An event that is written more than this many ms after it happened is logged with its original time.
 local late = 1000
-for _, packed in ipairs(Arg.updates) do
+
+-- After a stall of this server, the lines of a job arrive in any order, and some of them twice. So a line goes before the lines
+-- that have overtaken it. A line from the future is not among those: the clock has been set back since.
+local function insert(record, line, at)
+  if string.find(record, line, 1, true) then return record end
+  local place
+  for start, written in string.gmatch(record, '()\n(%d+)') do
+    place = tonumber(written) > at and tonumber(written) <= now and (place or start)
+  end
+  return place and string.sub(record, 1, place - 1) .. line .. string.sub(record, place) or record .. line
+end
+
+for number, packed in ipairs(Arg.updates) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do
     local at, what, key, id, state = unpack(note)
     if type(what) == 'table' then
@@ -17,8 +29,10 @@ for _, packed in ipairs(Arg.updates) do
         facts[#facts + 1] = 'at'
         facts[#facts + 1] = text(at)
       end
-      write_event(unpack(what))
+      -- An event must not be logged twice.
+      if number > tonumber(Arg.doubtful) then write_event(unpack(what)) end
     elseif what == 'job' then
+      key[#key + 1] = insert
       untidy = write_job(unpack(key))
     elseif id then
       write_lease(key, id, at + what - now, state)

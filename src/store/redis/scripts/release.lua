@@ -38,6 +38,7 @@ if restores then
   if whose == Whose.joined then return done() end  -- the holder that we joined restores the hold
   holder = {fence = Arg.fence, mode = Arg.mode, state = Arg.state, details = Arg.details}
   restore(token, holder, TURN)
+  log_job('acquired', Arg.job_start, holder, '')
   if Arg.if_gone == IfGone.reclaim then log('reclaimed', token, holder) end
   place = place_of(token)
 end

@@ -48,6 +48,7 @@ if place then
     end
     holder.state = Arg.state
     write_holder(token, holder, ttl)
+    log_job('acquired', Arg.job, holder, '')
   end
   if ttl == 0 then return {'renewed', request, text(left_of(token, place)), ancestor and 'joined' or ''} end
   if place ~= K or joiner ~= '' then begin_writing() end
@@ -101,6 +102,7 @@ if ttl > 0 and request == '' and ((Arg.if_gone == IfGone.reclaim and may_restore
                                   (Arg.if_gone == IfGone.redlock_add and nobody_later())) then
   mine.state = state_of_entry
   restore(token, mine, ttl)
+  log_job('acquired', Arg.job, mine, '')
   if joiner ~= '' then note_join(token, place_for(mode), joiner, ttl) end
   if Arg.if_gone == IfGone.reclaim then log('reclaimed', token, mine, {'ttl', Arg.ttl}) end
   return {'reclaimed', request, text(ttl)}

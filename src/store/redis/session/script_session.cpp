@@ -88,6 +88,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .was_queued = flag(was_queued),
                                    .passes_queue = flag(claim_.passes_queue && !claim_.downgrades),
                                    .downgrades = flag(claim_.downgrades),
+                                   .changes_mode = flag(claim_.changes_mode),
                                    .ancestors = ancestors};
   ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   call.subscribe = how == How::enqueue;
@@ -330,7 +331,8 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_
                                  .whose = whose(),
                                  .result = result_name(result_of(claim_, command_started_, false)),
                                  .revoked = revoked_,
-                                 .end_to_shorten = end_to_shorten};
+                                 .end_to_shorten = end_to_shorten,
+                                 .job = has_joined() ? std::string_view() : job_start_};
   ScriptCall call = script_call(arguments, keys_.own(), keys_.common());
   call.subscribe = client_.subscribed();
   call.patient = false;
@@ -387,22 +389,25 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);
   const std::string job = job_argument(EventKind::released, claim_, end.reason);
-  const scripts::Release arguments{.token = claim_.token.value,
-                                   .if_gone = silent_ ? IfGone::report : if_gone(),
-                                   .marker = marker,
-                                   .marker_life = keep_,
-                                   .whose = has_joined() ? Whose::joined : whose(),
-                                   .min_hold = min_hold,
-                                   .event = silent_ ? std::string_view() : event_name(end.kind),
-                                   .reason = end.reason,
-                                   .fence = fence_,
-                                   .mode = hold_mode_,
-                                   .details = details_,
-                                   .state = entry_state(claim_),
-                                   .result = result_name(result_of(claim_, command_started_, end.succeeded)),
-                                   .sent_at = sent,
-                                   .job = job};
-  const ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
+  const scripts::Release arguments{
+      .token = claim_.token.value,
+      .if_gone = silent_ ? IfGone::report : if_gone(),
+      .marker = marker,
+      .marker_life = keep_,
+      .whose = has_joined() ? Whose::joined : whose(),
+      .min_hold = min_hold,
+      .event = silent_ ? std::string_view() : event_name(end.kind),
+      .reason = end.reason,
+      .fence = fence_,
+      .mode = hold_mode_,
+      .details = details_,
+      .state = entry_state(claim_),
+      .result = result_name(result_of(claim_, command_started_, end.succeeded)),
+      .sent_at = sent,
+      .job = job,
+      .job_start = if_gone() != IfGone::report ? job_start_ : std::string_view()};
+  ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
+  if (claim_.job && end.kind == EventKind::released) call.time_to_log = claim_.job->time_to_record;
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
   const Instant until =

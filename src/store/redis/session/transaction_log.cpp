@@ -199,6 +199,7 @@ void TransactionLog::write(const Event& event, Interrupt interrupt, bool if_open
 // Without scripts nothing counts the new records, so one run in 50 looks at all of them.
 void TransactionLog::write_job(Event event, std::int64_t now_ms, Instant deadline, Interrupt interrupt) {
   event.wall_us = now_ms * 1000;
+  event.job->ends_late = true;
   const std::string line = job_line(event);
   const JobRecords records{client(), keys_.jobs, deadline, interrupt, false};
   if (line.empty() || !records.append(event.job->name, line) || !ends_hold(event.kind)) return;

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: MIT
+#include "app/jobs/output_file.hpp"
+
+#include "util/files/descriptors.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+constexpr off_t k_output_tail = 4096;
+
+Unexpected<Error> output_failure(const std::string& path, int error) {
+  return failure(ErrorKind::no_room, "cannot open " + path + ": " + std::strerror(error),
+                 "the command does not start without the file of --output");
+}
+
+struct stat status_of_output(const Fd& file) {
+  struct stat info {};
+  if (file) fstat(file.get(), &info);
+  return info;
+}
+
+}  // namespace
+
+Result<OutputFile> OutputFile::open(const std::string& path) {
+  constexpr int k_flags = O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
+  const auto standard = standard_descriptor(path);
+  Fd opened(standard ? fcntl(*standard, F_DUPFD_CLOEXEC, 0)
+                     : ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | k_flags, 0666));
+  OutputFile file;
+  if (opened) file.writer_ = above_stdio(std::move(opened));
+  if (!file.writer_ || (!standard && fcntl(file.fd(), F_SETFL, O_APPEND) != 0))
+    return output_failure(path, errno);
+  const struct stat written = status_of_output(file.writer_);
+  if (!S_ISREG(written.st_mode)) return file;
+  // The file may be renamed before the command ends, and no other file's text may get into the store.
+  Fd reader(::open(path.c_str(), O_RDONLY | k_flags));
+  if (const struct stat read = status_of_output(reader);
+      read.st_dev == written.st_dev && read.st_ino == written.st_ino)
+    file.reader_ = above_stdio(std::move(reader));
+  return file;
+}
+
+Status OutputFile::check(const std::string& path) {
+  if (struct stat info{}; stat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode))
+    return output_failure(path, EISDIR);
+  const std::string directory = path.substr(0, path.rfind('/') + 1) + '.';
+  if (standard_descriptor(path) || access(path.c_str(), W_OK) == 0 ||
+      (errno == ENOENT && access(directory.c_str(), W_OK) == 0))
+    return {};
+  return output_failure(path, errno);
+}
+
+void OutputFile::begin() {
+  begin_ = end_ = status_of_output(reader_).st_size;
+}
+
+void OutputFile::end() {
+  end_ = status_of_output(reader_).st_size;
+  if (end_ < begin_) begin_ = 0;  // the file was truncated, as by logrotate
+  writer_.reset();
+}
+
+std::string OutputFile::tail() const {
+  const off_t size = std::min(end_ - begin_, k_output_tail);
+  if (size == 0) return {};
+  std::string text(static_cast<std::size_t>(size), '\0');
+  const ssize_t got = pread(reader_.get(), text.data(), text.size(), end_ - size);
+  return text.substr(0, got > 0 ? static_cast<std::size_t>(got) : 0);
+}
+
+}  // namespace klock

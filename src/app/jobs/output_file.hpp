@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: MIT
+// The file of --output, to which the command appends by itself.
+#pragma once
+
+#include "util/fd.hpp"
+#include "util/result.hpp"
+
+#include <sys/types.h>
+
+#include <string>
+
+namespace klock {
+
+// Without a file, all calls do nothing. Only the file system can make a call block.
+class OutputFile {
+ public:
+  // Opens `path` as a shell does for `>>`, but refuses a FIFO that has no reader. Errors: no_room.
+  static Result<OutputFile> open(const std::string& path);
+  // Foresees the errors of open(), and creates nothing.
+  static Status check(const std::string& path);
+
+  int fd() const { return writer_.get(); }  // above 2 and close-on-exec, or -1
+
+  // Call both under the lock, as the holders before and after us may use the same file. end() closes fd().
+  void begin();
+  void end();
+
+  // The last few kilobytes between begin() and end(); "" unless the file is regular and readable.
+  std::string tail() const;
+
+ private:
+  Fd writer_, reader_;
+  off_t begin_ = 0, end_ = 0;
+};
+
+}  // namespace klock

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: MIT
+// What a run adds to the record of its job, beside the lines that the store writes with the hold.
+#include "app/jobs/job_writer.hpp"
+#include "app/run/run.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+std::string end_line(const Run& run, EventKind kind, RunResult result, std::string reason) {
+  Event end = event_of(kind, run.plan.claims.front());
+  end.held = Milliseconds(run.outcome.report.held_ms);
+  end.result = result;
+  end.reason = std::move(reason);
+  return job_line(end);
+}
+
+std::string line_of_failed_start(const Run& run) {
+  return end_line(run, EventKind::released, RunResult::failed,
+                  "exit " + std::to_string(run.outcome.report.exit_status));
+}
+
+std::string line_of_work(const Run& run, const Work& work) {
+  const RunReport& report = run.outcome.report;
+  if (work.end.exec_error) return line_of_failed_start(run);
+  if (report.outcome == "skipped")
+    return end_line(run, EventKind::released, RunResult::none, k_unless_reason);
+  if (report.outcome == "interrupted") return end_line(run, EventKind::released, RunResult::none, {});
+  const EventKind kind = report.outcome == "forced" ? EventKind::forced
+                         : report.outcome == "lost" ? EventKind::lost
+                                                    : EventKind::released;
+  return end_line(run, kind, report.exit_status == 0 ? RunResult::succeeded : RunResult::failed,
+                  describe_end(work.end));
+}
+
+// Whether the store has missed the run's result. It knows no result without a started command, and a hold
+// that was removed has no release.
+bool is_unseen(Run& run, const Work& work) {
+  if (run.locks->lease().joined) return run.has_joined_start;
+  const std::string& outcome = run.outcome.report.outcome;
+  return work.end.exec_error || (work.answer && (outcome == "error" || outcome == "max_hold")) ||
+         (run.locks->first().lost && !work.end.expired);
+}
+
+// The record may lack the start of a hold that has just begun, and a user may lack the right to inspect.
+bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& claim, const Lease& lease) {
+  const auto record = writer.read(claim.job->name);
+  if (!record || std::ranges::count(record->open, lease.joined_id, &JobRun::id) > 0 ||
+      std::ranges::count(record->ended, lease.joined_id, &JobRun::id) > 0)
+    return true;
+  const auto state =
+      context.store->inspect(claim.lock, std::min(store_deadline(context.settings), lease.deadline), {});
+  return state && std::ranges::any_of(state->holders, [&](const Holder& holder) {
+           return holder.id == lease.joined_id && holder.who.has_result;
+         });
+}
+
+}  // namespace
+
+void record_failed_start(const Run& run) {
+  const Claim& claim = run.plan.claims.front();
+  JobWriter(run.context())
+      .append(claim.job->name, job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run));
+}
+
+void record_joined_start(Run& run, const Lease& lease) {
+  if (!lease.joined || (!run.request.job && !run.request.expect)) return;
+  Claim claim = run.plan.claims.front();
+  if (run.plan.pool) claim.lock = run.plan.pool->asked();
+  JobWriter writer(run.context(), (lease.deadline - BootClock::now()) / 4);
+  run.has_joined_start = run.request.job || !is_hold_of_run(run.context(), writer, claim, lease);
+  if (run.has_joined_start)
+    writer.append(claim.job->name, joined_line(claim, lease.joined_id));
+  else
+    writer.store_expectation(claim);
+}
+
+void record_no_work(const Run& run) {
+  if (run.has_joined_start)
+    JobWriter(run.context())
+        .append(run.plan.claims.front().job->name, end_line(run, EventKind::released, RunResult::none, {}));
+}
+
+// The guard was forked before the run knew that it joins a hold, so only the record can tell.
+void record_in_guard(const Run& run, bool started) {
+  const Claim& claim = run.plan.claims.front();
+  if (claim.ancestors.empty() || (!run.request.job && !run.request.expect)) return;
+  JobWriter writer(run.context());
+  if (std::ranges::count(writer.read(claim.job->name).value_or(JobRecord()).open, claim.token.id(),
+                         &JobRun::id) == 0)
+    return;
+  Event end = event_of(EventKind::released, claim);
+  end.result = result_of(claim, started, false);
+  writer.append(claim.job->name, job_line(end));
+}
+
+void record_work(Run& run, const Work& work) {
+  const Claim& claim = run.plan.claims.front();
+  if (is_unseen(run, work)) {
+    const bool may_be_away = run.locks->first().lost || work.is_signalled;
+    JobWriter(run.context(), may_be_away ? JobWriter::k_brief : Duration::max())
+        .append(claim.job->name, line_of_work(run, work));
+  }
+  const RunReport& report = run.outcome.report;
+  if (report.exit_status == 0 || report.outcome == "skipped" ||
+      (run.locks->lease().joined && !run.has_joined_start))
+    return;
+  if (const std::string output = run.output.tail(); !output.empty())
+    JobWriter(run.context()).append(claim.job->name, output_line(claim, output));
+}
+
+}  // namespace klock

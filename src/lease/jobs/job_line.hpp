@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: MIT
+// The lines in the record of a job (job_record.hpp). This is a stored format. All functions are pure.
+//
+// A line is ASCII text. It begins with a newline, which ends a damaged line before it, and has these fields,
+// separated by tabs:
+//
+//   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key  [flags  [hold]]
+//
+// 0.3.0 writes ten fields, and takes an unknown event for damage. So what is neither the start nor the end of
+// a hold has an event in which 0.3.0 sees no run:
+//
+//   a start that gets no hold of its own   waiting, with the id "ID.expect"
+//   the start of a joined run              waiting, with the id of the joined hold in `hold`
+//   the output of a run                    waiting, with the id "ID.output" and the text in `reason`
+//   a pause, or its end                    paused, with its length or 0 in `held`; 0.3.0 gives no length
+#pragma once
+
+#include "lease/event.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// The reason for the end of a hold after a skip by --unless.
+inline constexpr char k_unless_reason[] = "the check of --unless says that the work is done";
+
+// Percent-encodes all but printable ASCII, for a field or a stored name. job_text() is the inverse.
+std::string job_field(std::string_view text);
+std::string job_text(std::string_view field);
+
+// The line for the event, or "" if the event is of no job, or is neither a start, an end nor a pause. A
+// reclaim counts as a start.
+std::string job_line(const Event& event);
+// The fields from the id on, for a server that adds the others itself. Precondition: Event::job is set.
+std::string job_line_tail(const Event& event);
+
+// These lines have this host's present time. Precondition: Claim::job is set.
+std::string expectation_line(const Claim& claim);
+std::string joined_line(const Claim& claim, const std::string& hold_id);
+std::string output_line(const Claim& claim, std::string_view output);
+
+// Adds `offset` to the time of each line.
+std::string shifted_lines(std::string_view lines, Milliseconds offset);
+
+// What a record keeps of `output`: at most the last ten lines and 1,000 bytes, without blanks at the end.
+std::string_view end_of_output(std::string_view output);
+
+// The views point into the parsed text, and are still percent-encoded.
+struct JobLine {
+  std::string_view text;
+  std::int64_t at_ms = 0;
+  EventKind kind = EventKind::acquired;
+  std::optional<Milliseconds> held;
+  std::string_view result, id, reason;
+  std::optional<Milliseconds> expect;
+  std::string_view user, host, key, flags, hold;
+
+  bool is_start() const { return kind == EventKind::acquired || !hold.empty(); }
+  bool has_result() const { return ends_hold(kind) && !result.empty(); }
+  bool is_success() const;  // also true for a skip by --unless, which has no result
+  // The id of the run whose output this line has, or "".
+  std::string_view output_of() const;
+
+  // The flags; see JobRef.
+  bool is_named() const { return flags.find('N') != flags.npos; }
+  bool is_reader() const { return flags.find('R') != flags.npos; }
+  bool ends_late() const { return flags.find('L') != flags.npos; }
+};
+
+// `text` is one line without its newline. Further fields, which a later version may add, are ignored.
+std::optional<JobLine> parse_job_line(std::string_view text);
+// Leaves out the lines that cannot be read.
+std::vector<JobLine> parse_job_lines(std::string_view text);
+
+}  // namespace klock

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: MIT
+"""The recipes of klock-cookbook(7) that decide what `klock jobs` shows."""
+import pytest
+from support.cookbook import Kitchen, blocks, cron_command
+from support.records import jobs, pause, story
+
+
+@pytest.fixture
+def kitchen(store, tmp_path):
+    return Kitchen(store, tmp_path / "kitchen")
+
+
+def test_each_host_gets_its_row(kitchen):
+    (line,) = blocks("A job of each host")
+    kitchen.logs("backup-this-host")
+    for host in "db1", "db2":
+        kitchen.program("hostname", f"echo {host}")
+        assert kitchen.shell(cron_command(line)).status == 0
+    assert list(jobs(kitchen.klock, "backup:*")) == ["backup:db1", "backup:db2"]
+    assert not kitchen.left_out("A job of each host")
+
+
+def test_lines_with_one_lock_get_their_rows(kitchen):
+    (lines,) = blocks("Several jobs under one lock")
+    kitchen.logs("dump-db", "exit 3")
+    kitchen.logs("vacuum-db")
+    assert [kitchen.shell(cron_command(line).replace("/var/lock", ".")).status for line in lines.splitlines()] == [3, 0]
+    assert {name: job["state"] for name, job in jobs(kitchen.klock).items()} == {"dump": "failed", "vacuum": "ok"}
+    assert not kitchen.left_out("Several jobs under one lock")
+
+
+def test_maintenance_stops_all_jobs_and_leaves_the_pause_of_a_colleague(kitchen):
+    (script,) = blocks("Maintenance for all jobs")
+    kitchen.klock.run("run", "n", "true")
+    pause(kitchen.klock, "mailing")
+    kitchen.logs("replace-disks", "! klock run n true")
+    assert kitchen.shell(script).status == 0 and kitchen.logged() == ["replace-disks"]
+    assert (story(kitchen.klock), story(kitchen.klock, "mailing")) == (["ok", "exit 0"], ["paused"])
+    assert not kitchen.left_out("Maintenance for all jobs")
+
+
+def test_the_weekend_counts_as_a_success(kitchen):
+    (line,) = blocks("A job of weekdays only")
+    kitchen.logs("send-invoices")
+    for day, runs in (6, 0), (7, 0), (1, 1), (5, 2):
+        kitchen.program("date", f'test "$1" = +%u && echo {day}')
+        assert kitchen.shell(cron_command(line)).status == 0 and story(kitchen.klock, "invoices") == ["ok"] + ["exit 0"] * runs
+    assert not kitchen.left_out("A job of weekdays only")
+
+
+def test_only_status_24_becomes_a_success(kitchen):
+    (line,) = blocks("Another status as a success")
+    for status in 0, 23, 24:
+        kitchen.logs("rsync", f"exit {status}")
+        kitchen.shell(line)
+    assert story(kitchen.klock, "copy") == ["ok", "exit 0", "exit 23", "exit 0"]
+    assert not kitchen.left_out("Another status as a success")
+
+
+def test_chronic_prints_only_a_failure_and_klock_records_it(kitchen):
+    (line,) = blocks("Mail only after a failure")
+    for status, mail in (0, ""), (3, "text\n"):
+        kitchen.program("nightly-report", f"echo text; exit {status}")
+        assert kitchen.shell(cron_command(line)).out == mail
+    assert story(kitchen.klock, "report") == ["failed", "exit 0", "exit 3"]
+    assert not kitchen.left_out("Mail only after a failure")

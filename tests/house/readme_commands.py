@@ -20,7 +20,7 @@ from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
 MOST_LINES = 120
-VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
+VARYING = {r"backup:\S+": "BACKUP", r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
            r"(?<=\S) +": " ", r"\++": "+"}
 
@@ -62,7 +62,7 @@ class Reader:
         self.directory, self.url, self.jobs, self.typed = directory, url, [], set()
         self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
                     "KLOCK_CONFIG": f"{directory}/klock.toml", "DATABASE_URL": database_url}
-        for name in ("import", "sync", "report", "job", "manage"):
+        for name in ("import", "sync", "report", "backup", "job", "manage"):
             script = directory / (name + (".py" if name == "manage" else ".sh"))
             script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
             script.chmod(0o755)
@@ -95,7 +95,8 @@ def set_up(reader, text):
     if status not in (0, 1):  # a server that has just started gets a warning
         yield f"klock doctor: {output}"
     yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){5}(.*)$", text, re.M))
-    reader.run("klock run --expect 1ms backup true; klock run backup false")
+    reader.run('klock run --expect 1ms --output backup.log "backup:$(hostname)" -c '
+               '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
 
 
 def terminal(reader, text):

@@ -84,6 +84,7 @@ FIGURES = {
     "24 jobs of 0.5 s on a pool of four: PostgreSQL; Redis": Figure("guest", "^24 jobs", "figure", " s"),
     "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure"),
     "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs"),
+    "the same with a run that has died": Figure("jobs", "", "a dead run, ms more", " ms more"),
 }
 
 

@@ -140,7 +140,7 @@ bool FlockFile::is_current() const {
   struct stat ours {};
   struct stat named {};
   if (is_inherited() || fstat(fd(), &ours) != 0) return true;
-  return stat(path_.c_str(), &named) == 0 && named.st_dev == ours.st_dev && named.st_ino == ours.st_ino;
+  return stat(path_.c_str(), &named) == 0 && is_same_inode(named, ours);
 }
 
 Result<bool> FlockFile::lock(bool shared, Instant limit) {

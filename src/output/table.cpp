@@ -7,10 +7,15 @@
 
 namespace klock {
 
-std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap) {
+std::vector<std::size_t> column_widths(const std::vector<TableRow>& rows) {
   std::vector<std::size_t> widths(rows.empty() ? 0 : rows.front().size());
   for (const TableRow& row : rows)
     for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], display_width(row[i]));
+  return widths;
+}
+
+std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap) {
+  const std::vector<std::size_t> widths = column_widths(rows);
   std::vector<std::string> lines;
   for (const TableRow& row : rows) {
     std::string& line = lines.emplace_back();

@@ -9,6 +9,9 @@ namespace klock {
 
 using TableRow = std::vector<std::string>;
 
+// The display width of the widest cell in each column.
+std::vector<std::size_t> column_widths(const std::vector<TableRow>& rows);
+
 // Returns one line for each row, without a newline. `gap` is the least number of blanks between two cells.
 // All rows have the same number of cells.
 std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap = 2);

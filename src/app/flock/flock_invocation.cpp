@@ -167,9 +167,11 @@ Result<std::optional<int>> FlockInvocation::await_file() {
   lock_ = lock_of_descriptor(0, fd());
   turn_.reset();
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
-  if (before && before->shared != is_shared()) await_keeper_of(*before);
-  changes_mode_ |= before && before->shared != is_shared();
-  is_downgrade_ |= before && !before->shared && is_shared();
+  if (before && before->shared != is_shared()) {
+    await_keeper_of(*before);
+    changes_mode_ = true;
+    is_downgrade_ |= is_shared();
+  }
   KLOCK_CHECK(locked);
   if (*locked) return std::nullopt;
   KLOCK_TRY(busy, await_busy_file());

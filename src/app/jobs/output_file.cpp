@@ -2,6 +2,7 @@
 #include "app/jobs/output_file.hpp"
 
 #include "util/files/descriptors.hpp"
+#include "util/files/same_inode.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -42,9 +43,7 @@ Result<OutputFile> OutputFile::open(const std::string& path) {
   if (!S_ISREG(written.st_mode)) return file;
   // The file may be renamed before the command ends, and no other file's text may get into the store.
   Fd reader(::open(path.c_str(), O_RDONLY | k_flags));
-  if (const struct stat read = status_of_output(reader);
-      read.st_dev == written.st_dev && read.st_ino == written.st_ino)
-    file.reader_ = above_stdio(std::move(reader));
+  if (is_same_inode(status_of_output(reader), written)) file.reader_ = above_stdio(std::move(reader));
   return file;
 }
 

@@ -33,7 +33,7 @@ class PauseCheck::Checked final : public Acquisition {
  private:
   Result<Attempt> checked_attempt(bool enqueue, Duration time, Interrupt interrupt) {
     if (checks_first_) {
-      KLOCK_TRY(pause, pauses_.find_pause(pauses_.job_, BootClock::now() + time, interrupt));
+      KLOCK_TRY(pause, pauses_.find_pause({*pauses_.plan_.job_lock}, BootClock::now() + time, interrupt));
       if (pause) return Busy{.pause = std::move(pause)};
       checks_first_ = false;
     }
@@ -59,14 +59,12 @@ class PauseCheck::Checked final : public Acquisition {
   const Claim claim_;
   std::unique_ptr<Acquisition> inner_ = pauses_.acquirer_(claim_);  // null after the lock was given back
   // A paused job must not wait for its lock, nor replace the holder.
-  bool checks_first_ = claim_.earlier_locks == 0 && !pauses_.job_.empty();
+  bool checks_first_ = claim_.earlier_locks == 0 && pauses_.plan_.job_lock;
 };
 
 PauseCheck::PauseCheck(const Context& context, const Plan& plan, LockSet::Acquirer acquirer,
                        std::function<void(const Lease&)> on_lease)
-    : store_(*context.store), plan_(plan), acquirer_(std::move(acquirer)), on_lease_(std::move(on_lease)) {
-  if (plan.job_lock) job_.push_back(*plan.job_lock);
-}
+    : store_(*context.store), plan_(plan), acquirer_(std::move(acquirer)), on_lease_(std::move(on_lease)) {}
 
 std::unique_ptr<Acquisition> PauseCheck::acquire(const Claim& claim) {
   return std::make_unique<Checked>(*this, claim);
@@ -74,7 +72,8 @@ std::unique_ptr<Acquisition> PauseCheck::acquire(const Claim& claim) {
 
 // The names to check once the last claim has its lease.
 std::vector<LockName> PauseCheck::names_after(const Claim& claim, const Lease& lease) const {
-  std::vector<LockName> names = job_;
+  std::vector<LockName> names;
+  if (plan_.job_lock) names.push_back(*plan_.job_lock);
   if (has_waited_) names.insert(names.end(), taken_.begin(), taken_.end());
   if (plan_.pool && !lease.joined && !plan_.pool->is_item_of(claim.ancestors)) names.push_back(claim.lock);
   return names;

@@ -36,7 +36,6 @@ class PauseCheck {
   const Plan& plan_;
   const LockSet::Acquirer acquirer_;
   const std::function<void(const Lease&)> on_lease_;
-  std::vector<LockName> job_;    // Plan::job_lock, if that is set
   std::vector<LockName> taken_;  // the earlier locks, except those that the run has joined
   bool has_waited_ = false;
   std::string paused_name_;

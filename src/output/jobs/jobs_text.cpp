@@ -11,6 +11,7 @@
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
+#include <numeric>
 
 namespace klock {
 namespace {
@@ -81,7 +82,8 @@ std::vector<std::string> output_lines(const JobStatus& job) {
 }
 
 std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
-  return display_width(std::ranges::max(aligned(rows, gap), {}, display_width));
+  const std::vector<std::size_t> widths = column_widths(rows);
+  return std::reduce(widths.begin(), widths.end(), gap * (widths.size() - 1));
 }
 
 void narrow_to(std::size_t width, std::vector<TableRow>& rows) {
@@ -89,8 +91,7 @@ void narrow_to(std::size_t width, std::vector<TableRow>& rows) {
   for (const std::size_t column : {rows.front().size() - 1, k_took_column})
     if (excess() > 0)
       for (TableRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
-  std::size_t longest = 0;
-  for (const TableRow& row : rows) longest = std::max(longest, display_width(row[k_host_column]));
+  std::size_t longest = column_widths(rows)[k_host_column];
   longest -= std::min(excess(), longest - rows.front()[k_host_column].size());
   for (TableRow& row : rows) row[k_host_column] = fit_to_width(row[k_host_column], longest);
 }

@@ -17,7 +17,7 @@ std::string jobs_of_prefix(Values& values, const std::string& prefix) {
 Result<StoredJobs> select_jobs(Database& database, Values& values, const std::string& condition,
                                Limits limits) {
   const std::string sql =
-      "SELECT key, data FROM klock.marks WHERE " + condition + " AND expires_us > " + k_now_us;
+      "SELECT key, data FROM klock.marks WHERE " + condition + " AND expires_us > " + now_us_subquery();
   KLOCK_TRY(snapshot, database.read(values.in(sql), limits, Answer::large));
   StoredJobs jobs{std::chrono::floor<Milliseconds>(snapshot.now).count()};
   for (Row& row : snapshot.rows) jobs.records.emplace(job_text(row.at(0)), std::move(row.at(1)));
@@ -93,7 +93,7 @@ Status tidy_job_rows(Database& database, const std::string& prefix, Limits limit
   const std::string ours = "lock = " + jobs_of_prefix(values, prefix);
   const std::string due = ours + " AND (octet_length(data) > " + std::to_string(k_long_record) +
                           " OR (SELECT count(*) FROM klock.marks WHERE " + ours + " AND expires_us > " +
-                          k_now_us + ") > " + std::to_string(k_most_jobs) + ")";
+                          now_us_subquery() + ") > " + std::to_string(k_most_jobs) + ")";
   KLOCK_TRY(jobs, select_jobs(database, values, due, limits));
   std::vector<std::string> names;
   std::vector<std::string> befores;

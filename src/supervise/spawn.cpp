@@ -117,7 +117,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
   shared.exec_error.store(0);
   // This clone(2) works like vfork(2). vfork() itself is avoided because the thread sanitizer replaces it
   // with a plain fork, after which we would go on before the child's exec.
-  alignas(16) static std::array<char, k_stack> stack;  // static, as `ulimit -s` may leave no room for it
+  alignas(16) static std::array<char, k_stack> stack;
   const pid_t child =
       clone(child_main, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | SIGCHLD, &setup);
   if (child < 0) return errno;

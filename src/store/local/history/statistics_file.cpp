@@ -122,7 +122,7 @@ off_t offset_of(std::size_t number) {
 
 // Returns nullopt if the file ends before the slot, or if the slot was never used.
 std::optional<Slot> read_slot(const Fd& file, std::size_t number) {
-  std::optional<Slot> slot(std::in_place);  // built in place, as copies of a slot would fill a small stack
+  std::optional<Slot> slot(std::in_place);
   const ssize_t got = pread(file.get(), &*slot, sizeof *slot, offset_of(number));
   if (got < static_cast<ssize_t>(offsetof(Slot, more)) || slot->version != k_version) slot.reset();
   return slot;

@@ -241,9 +241,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
 }
 
 Io<Reply> Connection::read_reply(Instant deadline, Interrupt interrupt) {
-  // The buffer is on the heap, as `ulimit -s` may leave no room for it.
-  const auto memory = std::make_unique_for_overwrite<std::array<char, 16 * 1024>>();
-  auto& buffer = *memory;
+  std::array<char, 16 * 1024> buffer;
   for (;;) {
     auto reply = reader_.next();
     if (!reply)

@@ -11,6 +11,7 @@ Milliseconds RecordingAcquisition::end_wait() {
 }
 
 void RecordingAcquisition::record_no_lock(const WaitEnd& end) {
+  if (claim_.in_series) return;
   Event event = event_of(end.kind, claim_);
   event.waited = end_wait();
   event.reason = end.reason;

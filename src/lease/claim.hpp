@@ -107,6 +107,10 @@ struct Claim {
   // Until Acquisition::take_hold(), the claim is used by the same thread as its store, which may therefore
   // serve both over one connection. Such claims that wait at the same time must have the same token.
   bool shares_connection = false;
+  // One of many claims with `once` that a process makes one after the other, under a KeptConnection. Such a
+  // claim never enters a queue, and is logged only if it gets the lock. The store may lend its connection to
+  // the hold, which the store's thread must then release and destroy.
+  bool in_series = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
   std::optional<JobRef> job = {};

@@ -27,6 +27,9 @@ class MarkerStore {
   // nullopt: there is no such marker.
   virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                                Instant deadline) = 0;
+  // Whether each of `locks` has the marker `key`, in their order. A server gets one request for all.
+  virtual Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
+                                               Instant deadline, Interrupt interrupt) = 0;
   // Writes the marker of Claim::once without a hold, unless it exists. Only a store with leases needs this.
   virtual Status add_marker(const Claim& /*claim*/, Instant /*deadline*/, Interrupt /*interrupt*/) {
     return failure(ErrorKind::internal, "this store writes a mark only with the release");
@@ -119,6 +122,7 @@ class Connections {
     set_kept(true);
     return {};
   }
+  virtual void keep_to_budget(Instant /*deadline*/, Interrupt /*interrupt*/) {}
 };
 
 // Each pointer lives as long as its store. nullptr: the store lacks that facet.

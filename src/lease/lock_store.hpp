@@ -136,8 +136,8 @@ class LockStore {
 // returns to a connection that a firewall has dropped meanwhile.
 //
 // While this object lives, the store keeps one connection to each server. The owner must call rest() before
-// any wait that may be long, and must not fork. These objects may be nested. They belong to the thread that
-// uses the store.
+// any wait that may be long. A child that is forked meanwhile may only attach(). These objects may be nested.
+// They belong to the thread that uses the store.
 class KeptConnection {
  public:
   explicit KeptConnection(LockStore& store)
@@ -154,6 +154,12 @@ class KeptConnection {
   // for one request, until `deadline` at most. Returns the time before which the next poll should not come.
   Instant rest(Instant deadline, Interrupt interrupt) const {
     return connections_ ? connections_->rest(deadline, interrupt) : Instant();
+  }
+
+  // Like rest(), for an owner that is at work, and whose next request cannot be put off. It is cheap enough
+  // to follow every request.
+  void keep_to_budget(Instant deadline, Interrupt interrupt) const {
+    if (connections_) connections_->keep_to_budget(deadline, interrupt);
   }
 
  private:

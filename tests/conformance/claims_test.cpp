@@ -95,6 +95,17 @@ TEST_P(FullClaimConformance, AWaiterLearnsThatTheWorkHasBeenDone) {
   EXPECT_TRUE(take(*third)) << "the grant went on";
 }
 
+TEST_P(FullClaimConformance, OneRequestFindsTheMarkersOfManyLocksInTheirOrder) {
+  auto mine = contend(*store_, once("k"));
+  ASSERT_TRUE(take(*mine));
+  EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
+  const std::vector<LockName> locks{claim_of("a").lock, claim_of("b'\\%").lock, once("k").lock,
+                                    claim_of("z").lock};
+  MarkerStore& markers = **store_->markers();
+  EXPECT_EQ(*markers.are_marked(locks, "k", soon(), {}), std::vector({false, false, true, false}));
+  EXPECT_EQ(*markers.are_marked(locks, "other", soon(), {}), std::vector(4, false));
+}
+
 TEST_P(FullClaimConformance, AMarkerExpires) {
   auto mine = contend(*store_, once("k", milliseconds(200)));
   ASSERT_TRUE(take(*mine));

@@ -78,6 +78,15 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
   }
+  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key, Instant,
+                                       Interrupt) override {
+    std::vector<bool> marked;
+    for (const LockName& lock : locks) {
+      KLOCK_TRY(marker, markers_.find(lock.key, key));
+      marked.push_back(marker.has_value());
+    }
+    return marked;
+  }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
   }

@@ -14,6 +14,8 @@ namespace {
 
 // One client in this many tidies up, and may do so for far more clients than that.
 constexpr std::uint64_t k_tidy_share = 50;
+// Tidying reads all marks, of which a series leaves many.
+constexpr std::uint64_t k_tidy_share_in_series = 250;
 constexpr std::size_t k_events_to_count = 2000;
 constexpr Duration k_tidy_time = std::chrono::seconds(1);
 constexpr Duration k_idle_time = Milliseconds(5);
@@ -72,8 +74,17 @@ bool PostgresBackend::is_crowded_for_observer(Limits limits) {
 }
 
 void PostgresBackend::finish(Limits limits) {
-  if (std::exchange(has_written_, false) && random_below(k_tidy_share) == 1)
-    static_cast<void>(tidy({std::min(limits.deadline, BootClock::now() + k_tidy_time), limits.interrupt}));
+  limits.deadline = std::min(limits.deadline, BootClock::now() + k_tidy_time);
+  const bool tidies = std::exchange(has_written_, false) &&
+                      random_below(lender_ ? k_tidy_share_in_series : k_tidy_share) == 1;
+  if (tidies) static_cast<void>(tidy(limits));
+  if (lender_ && lender_ != connection_ && database().is_connected() && !is_crowded(limits)) {
+    // The tables grow during a series, so that a plan for a small table becomes slow.
+    if (tidies) database().discard_plans(limits);
+    database().stop_listening(limits);
+    if (database().may_prepare()) prepare_series(database(), limits);
+    lender_->take_back(*connection_);
+  }
   disconnect();
 }
 

@@ -38,12 +38,15 @@ class PostgresBackend final : public rules::Backend {
   // See SharedConnection::join() and hand_over().
   void join_connection() { connection_->join(this); }
   void take_connection() { connection_ = connection_->hand_over(this); }
+  // For Claim::in_series: finish() gives back what take_connection() has taken.
+  void borrow_connection() { lender_ = connection_; }
   Database& database() const { return connection_->database(); }
 
  private:
   Status tidy(Limits limits);
 
   std::shared_ptr<SharedConnection> connection_;
+  std::shared_ptr<SharedConnection> lender_;
   const std::string prefix_;
   bool has_written_ = false;
 };

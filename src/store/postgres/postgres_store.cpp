@@ -38,6 +38,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
   std::string describe() const override { return description_; }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
     auto backend = make_backend(claim.shares_connection && !allows_stale_reads_);
+    if (claim.in_series) backend->borrow_connection();
     return std::make_unique<PostgresAcquisition>(std::move(backend), std::move(claim));
   }
   std::unique_ptr<Hold> attach(Claim claim) override {
@@ -71,10 +72,17 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
   bool is_kept() const override { return connection_->is_kept(); }
   void set_kept(bool is_kept) override { connection_->set_kept(is_kept); }
   Instant rest(Instant deadline, Interrupt interrupt) override;
+  void keep_to_budget(Instant deadline, Interrupt interrupt) override {
+    if (database().is_connected() && backend_.is_crowded({deadline, interrupt})) database().disconnect();
+  }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
     return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
+  }
+  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
+                                       Instant deadline, Interrupt interrupt) override {
+    return done(find_markers(database(), locks, key, {deadline, interrupt}));
   }
   Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override {
     const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim); };

@@ -35,6 +35,8 @@ class SharedConnection {
 
   // Gives the session to a user that has got its lock, and goes on with a new one.
   std::shared_ptr<SharedConnection> hand_over(User user);
+  // Takes the session back from the result of hand_over(), which gets ours.
+  void take_back(SharedConnection& holder);
 
  private:
   struct Use {

@@ -41,7 +41,10 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 
   std::string describe() const override { return redis::describe(topology_); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    return std::make_unique<SessionAcquisition<FallbackSession>>(session_for(std::move(claim)));
+    // Connections to further servers would be idle during a long hold, and a firewall might drop them.
+    const bool lends = claim.in_series && std::holds_alternative<RedisUrl>(topology_);
+    return std::make_unique<SessionAcquisition<FallbackSession>>(
+        session_for(std::move(claim), lends ? idle_ : IdleConnections()));
   }
   std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
@@ -61,6 +64,8 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
+  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
+                                       Instant deadline, Interrupt interrupt) override;
   Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
@@ -83,9 +88,9 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 
  private:
   Io<std::vector<LockName>> known_locks(Instant deadline, Interrupt interrupt);
-  std::unique_ptr<FallbackSession> session_for(Claim claim) const {
+  std::unique_ptr<FallbackSession> session_for(Claim claim, const IdleConnections& idle = {}) const {
     if (claim.job) claim.job->ends_late = std::holds_alternative<ClusterUrl>(topology_);
-    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
+    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)), idle);
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
   Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
@@ -97,7 +102,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   const Topology topology_;
   const std::string prefix_;
   const Scripting scripting_;
-  IdleConnections idle_;  // for requests that only read
+  IdleConnections idle_;  // for requests that only read, and for Claim::in_series
   // The check of the server's role for requests that only read; allow_stale_reads() relaxes it.
   RoleCheck role_check_;
 };
@@ -187,6 +192,14 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
   auto left = client.command({"PTTL", once}, deadline, Interrupt{});
   if (!left) return Unexpected(plain_error(std::move(left).error()));
   return parse_marker(key, stored->text, left->integer);
+}
+
+Result<std::vector<bool>> Store::are_marked(const std::vector<LockName>& locks, const std::string& key,
+                                            Instant deadline, Interrupt interrupt) {
+  auto marked =
+      LockReader(topology_, prefix_, role_check_, idle_).are_marked(locks, key, deadline, interrupt);
+  if (!marked) return Unexpected(plain_error(std::move(marked).error()));
+  return *std::move(marked);
 }
 
 Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {

@@ -130,6 +130,7 @@ class AttemptRule {
   Milliseconds waited() const { return in_ms(draft_.now() - waiter_.since); }
 
   void give_up(EventKind kind, const char* reason = "") {
+    if (claim_.in_series) return;
     Event& event = draft_.log(kind, waiter_);
     event.waited = waited();
     event.reason = reason;

@@ -147,10 +147,11 @@ std::optional<Pause> Markers::pause_of(const std::string& lock_key) const {
 }
 
 // The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
-Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const {
+Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
+                    bool in_series) const {
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
-  collect_garbage();
+  collect_garbage(in_series);
   // In a chosen lock directory all may read the marker, as users who share the locks must see which work is
   // done. In the state directory the marker is private, as it reveals as much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
@@ -195,17 +196,18 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
   return any;
 }
 
-void Markers::collect_garbage() const {
+void Markers::collect_garbage(bool in_series) const {
   const auto is_marker = [](std::string_view name) {
     return name.ends_with(k_marker_suffix) && name.find_first_of("%~") != std::string_view::npos;
   };
-  collect_some_garbage(directory_, is_marker, [&](const std::string& name) {
+  const auto remove_if_expired = [&](const std::string& name) {
     const std::string file = directory_ + "/" + name;
     const auto entry = read_entry(file).value_or(std::nullopt);
     // pause_of() finds a later place only through the first.
     if (entry && entry->marker.key == k_pause_key && pause_of(entry->lock_key)) return false;
     return entry && entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
-  });
+  };
+  collect_some_garbage(directory_, is_marker, remove_if_expired, in_series);
 }
 
 std::optional<Finding> Markers::examine() const {

@@ -28,8 +28,10 @@ class Markers {
   // A pause that cannot be read counts as none, because locks work without any place for markers.
   std::optional<Pause> pause_of(const std::string& lock_key) const;
 
-  // The marker is on disk when the call returns. Also removes some expired markers. Errors: as for find().
-  Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const;
+  // The marker is on disk when the call returns. Also removes some expired markers, but less often for
+  // Claim::in_series. Errors: as for find().
+  Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
+             bool in_series = false) const;
 
   // Removes the marker. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
@@ -44,7 +46,7 @@ class Markers {
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;
-  void collect_garbage() const;
+  void collect_garbage(bool in_series) const;
 
   std::string directory_;  // empty: there is no directory for markers
   bool in_lock_directory_;

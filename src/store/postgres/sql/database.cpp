@@ -128,6 +128,10 @@ void Database::prepare(std::vector<Statement> statements, Limits limits) {
   can_prepare_ = run_once(statements, limits).has_value();
 }
 
+void Database::discard_plans(Limits limits) {
+  if (has_prepared()) static_cast<void>(run_once({Statement{"DISCARD PLANS"}}, limits));
+}
+
 Statement Database::with_plan(Statement statement) const {
   const auto found = std::find(prepared_.begin(), prepared_.end(), statement.sql);
   if (found == prepared_.end()) return statement;
@@ -357,6 +361,12 @@ void Database::forget_host() {
 
 void Database::listen_for(const std::string& id) {
   if (std::exchange(listens_for_, id) != id) is_listening_ = false;
+}
+
+void Database::stop_listening(Limits limits) {
+  const bool was_listening = is_listening();
+  listen_for({});
+  if (was_listening && !run_once({Statement{"UNLISTEN *"}}, limits)) disconnect();
 }
 
 Result<Wake> Database::wait(Instant until, Interrupt interrupt) {

@@ -50,6 +50,7 @@ class Database {
   bool may_prepare() const;
   // Plans the statements, by running them. Later statements with the same SQL use these plans. Best effort.
   void prepare(std::vector<Statement> statements, Limits limits);
+  void discard_plans(Limits limits);  // the server then plans each statement anew, once
   bool has_prepared() const { return !prepared_.empty() && connection_.is_open(); }
 
   // See LockStore::allow_stale_reads().
@@ -57,6 +58,7 @@ class Database {
 
   // See rules::Backend. `id` consists of hexadecimal digits.
   void listen_for(const std::string& id);
+  void stop_listening(Limits limits);  // disconnects if that fails
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
   Connection& connection() { return connection_; }  // for queries that do not concern klock's tables

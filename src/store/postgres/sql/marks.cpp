@@ -24,6 +24,22 @@ std::string from_hex(const Rows& rows) {
 
 }  // namespace
 
+// The subquery makes the server use the index, even if it last analysed the table when that was empty.
+Result<std::vector<bool>> find_markers(Database& database, const std::vector<LockName>& locks,
+                                       const std::string& key, Limits limits) {
+  std::vector<std::string> keys;
+  for (const LockName& lock : locks) keys.push_back(stored_key(lock.key));
+  Values values;
+  std::string sql =
+      "SELECT place FROM unnest(" + values.array(keys) + ") WITH ORDINALITY AS asked (lock, place)";
+  sql += " WHERE (SELECT expires_us FROM klock.marks WHERE marks.lock = asked.lock AND key = " +
+         values(stored_key(key)) + ") > " + now_us_subquery();
+  KLOCK_TRY(found, database.read(values.in(sql), limits));
+  std::vector<bool> marked(locks.size());
+  for (const Row& row : found.rows) marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = true;
+  return marked;
+}
+
 Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
                            Limits limits) {
   const std::string marker =

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
-// What outlives the holds of a lock, and needs no rule: removing a marker of --once, and the newest request
-// of
-// --latest. See MarkerStore and NewestStore for the contracts.
+// What outlives the holds of a lock, and needs no rule: finding and removing markers of --once, and the
+// newest request of --latest. See MarkerStore and NewestStore for the contracts.
 #pragma once
 
 #include "store/postgres/sql/database.hpp"
 
 namespace klock::postgres {
+
+Result<std::vector<bool>> find_markers(Database& database, const std::vector<LockName>& locks,
+                                       const std::string& key, Limits limits);
 
 Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
                            Limits limits);

@@ -231,16 +231,27 @@ Statement select_record(const rules::Query& query) {
   return values.in(sql);
 }
 
+// A change that writes nothing, as no lock has an empty key, and the record was read too long ago.
+Statement change_to_plan(bool is_new, bool has_marker) {
+  const std::string none;
+  Record read;
+  read.version = is_new ? 0 : 1;
+  Change change;
+  change.header = read.header;
+  if (has_marker) change.marker.emplace();
+  return ChangeStatement(none, none, read, change).build(true);
+}
+
 }  // namespace
 
 void prepare_hand_over(Database& database, Limits limits) {
-  // No lock has an empty key, so this change finds no row.
-  const std::string none;
-  Record read;
-  read.version = 1;
-  Change change;
-  change.header = read.header;
-  database.prepare({select_record({}), ChangeStatement(none, none, read, change).build(true)}, limits);
+  database.prepare({select_record({}), change_to_plan(false, false)}, limits);
+}
+
+void prepare_series(Database& database, Limits limits) {
+  database.prepare({select_record({.key = {}, .once = ""}), select_record({}), change_to_plan(true, false),
+                    change_to_plan(false, false), change_to_plan(false, true)},
+                   limits);
 }
 
 Result<Record> read_record(Database& database, const rules::Query& query, Limits limits) {

@@ -12,6 +12,8 @@ namespace klock::postgres {
 
 // Has the server plan the usual read and the usual change now, which halves the time of a later hand-over.
 void prepare_hand_over(Database& database, Limits limits);
+// The same for Claim::in_series, whose lock is usually new, and whose release writes a marker.
+void prepare_series(Database& database, Limits limits);
 
 Result<rules::Record> read_record(Database& database, const rules::Query& query, Limits limits);
 

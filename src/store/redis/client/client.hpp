@@ -58,7 +58,7 @@ class Client {
  public:
   // `key` is one of the keys that the client will work on; on a Cluster it selects the server. `check` is
   // applied to each new connection. A client with `idle` takes its connections from there, and leaves them
-  // there; it may use only commands() and command().
+  // there; it must not use transact().
   Client(const Topology& topology, std::string_view key, std::string channel = {},
          std::optional<RoleCheck> check = {}, const IdleConnections& idle = {});
   ~Client();

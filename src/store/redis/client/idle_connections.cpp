@@ -29,7 +29,7 @@ Io<std::unique_ptr<Connection>> IdleConnections::open(const RedisUrl& url, Login
 }
 
 void IdleConnections::give_back(std::unique_ptr<Connection> connection) const {
-  if (!keeps() || !connection || connection->owes_reply()) return;
+  if (!keeps() || !connection || connection->owes_reply() || connection->subscribed()) return;
   const Locked locked(shared_->mutex);
   shared_->by_endpoint[connection->endpoint()].swap(connection);
 }

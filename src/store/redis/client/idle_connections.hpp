@@ -18,8 +18,8 @@ class IdleConnections {
   // Like Connection::open(), but takes the idle connection to that server if it is still open.
   Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                        Interrupt interrupt) const;
-  // `connection` may be nullptr. It is closed if it owes a reply. Precondition: it has no subscription, WATCH
-  // or transaction.
+  // `connection` may be nullptr. It is closed if it owes a reply or has a subscription. Precondition: it has
+  // no WATCH or transaction.
   void give_back(std::unique_ptr<Connection> connection) const;
 
  private:

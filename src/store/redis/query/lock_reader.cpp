@@ -16,6 +16,7 @@ namespace {
 
 // A lock that changes hands while we read it is read again, up to this many times in all.
 constexpr int k_tries = 5;
+constexpr std::int64_t k_no_key = -2;  // an answer to PTTL
 constexpr Duration k_pause = std::chrono::milliseconds(50);
 constexpr std::string_view k_longest_value = "4095";  // offset of the last byte read; see holds.lua
 constexpr std::string_view k_longest_pause_text = "16383";
@@ -115,6 +116,7 @@ struct LockReader::Reading {
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
+  bool is_marked = false;
   bool other_type = false;  // the key is not a string
   std::string type;         // the key's type, if it is not a string
   std::int64_t size = -1;   // how many items the key has, if it is not a string; -1: unknown
@@ -166,7 +168,6 @@ void LockReader::Reading::parse(const Reply* answers, std::int64_t now_ms) {
   pttl = answers[a_pttl].integer;
   const Entries holders = entries_of(answers[a_holders]);
   const Entries waiters = entries_of(answers[a_waiters]);
-  constexpr std::int64_t k_no_key = -2;
   const bool nothing = pttl == k_no_key;
   if (!other_type && (nothing || answers[a_value].text == KeyValue::shared)) {
     parse_holders(answers[a_readers], holders, waiters, now_ms);
@@ -346,7 +347,8 @@ Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>&
 
 // Reads all the locks. On a Cluster it starts again with a new slot map if a slot has moved or a master has
 // failed meanwhile.
-Io<void> LockReader::read_all(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt) {
+Io<void> LockReader::read_all(const std::vector<Reading*>& readings, const ReadBatch& read_batch,
+                              Instant deadline, Interrupt interrupt) {
   const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
   for (;;) {
     Io<void> outcome;
@@ -354,7 +356,8 @@ Io<void> LockReader::read_all(const std::vector<Reading*>& readings, Instant dea
     if (!batches) outcome = Unexpected<Fault>(batches.error());
     for (std::size_t i = 0; outcome && i < batches->size(); ++i) {
       auto& [client, some] = (*batches)[i];
-      outcome = read_until_settled(*client, some, deadline, interrupt);
+      outcome = read_batch(*client, some);
+      client->give_back_connection();  // there may be a client for each slot
     }
     if (outcome || !is_cluster || !batches || !may_have_moved(outcome.error().cause)) return outcome;
     const Instant again = BootClock::now() + k_pause;
@@ -377,16 +380,53 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
   return read_details(client, readings, deadline, interrupt);
 }
 
-Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
-                                                Interrupt interrupt, QueueDetail detail) {
+Io<std::vector<LockReader::Reading>> LockReader::read_locks(const std::vector<LockName>& locks,
+                                                            QueueDetail detail, const ReadBatch& read_batch,
+                                                            Instant deadline, Interrupt interrupt) {
   std::vector<Reading> readings;
   readings.reserve(locks.size());
   for (const LockName& lock : locks) readings.emplace_back(lock, prefix_, detail);
   std::vector<Reading*> all;
   for (Reading& reading : readings) all.push_back(&reading);
-  const Io<void> outcome = read_all(all, deadline, interrupt);
-  clients_.clear();  // other clients may need their connections
+  const Io<void> outcome = read_all(all, read_batch, deadline, interrupt);
+  clients_.clear();
   KLOCK_CHECK(outcome);
+  return readings;
+}
+
+// Both a user who may only lock and a user who may only look have the right to PTTL.
+Io<std::vector<bool>> LockReader::are_marked(const std::vector<LockName>& locks, const std::string& once_key,
+                                             Instant deadline, Interrupt interrupt) {
+  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) -> Io<void> {
+    Pipeline out;
+    for (const Reading* reading : batch) out.add({"PTTL", reading->keys.once_key(once_key)});
+    KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
+    for (std::size_t i = 0; i < batch.size(); ++i) {
+      // A single command follows an ASK, and turns any other error into a fault.
+      if (answers[i].is_error()) {
+        const std::string key = batch[i]->keys.once_key(once_key);
+        KLOCK_TRY(answer, Client(topology_, key).command({"PTTL", key}, deadline, interrupt));
+        answers[i] = std::move(answer);
+      }
+      batch[i]->is_marked = answers[i].integer != k_no_key;
+    }
+    return {};
+  };
+  KLOCK_TRY(readings, read_locks(locks, QueueDetail::brief, read_batch, deadline, interrupt));
+  std::vector<bool> marked;
+  for (const Reading& reading : readings) {
+    if (reading.fault) return Unexpected<Fault>(*reading.fault);
+    marked.push_back(reading.is_marked);
+  }
+  return marked;
+}
+
+Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
+                                                Interrupt interrupt, QueueDetail detail) {
+  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) {
+    return read_until_settled(client, batch, deadline, interrupt);
+  };
+  KLOCK_TRY(readings, read_locks(locks, detail, read_batch, deadline, interrupt));
   std::vector<Io<LockState>> states;
   states.reserve(readings.size());
   for (Reading& reading : readings) {

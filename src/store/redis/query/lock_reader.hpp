@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Reads the state of locks, that is their holders and waiters, without changing anything.
+// Reads the state of locks, that is their holders, waiters and markers, without changing anything.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -30,13 +30,21 @@ class LockReader {
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
                                       Interrupt interrupt, QueueDetail detail = QueueDetail::full);
 
+  // See MarkerStore::are_marked().
+  Io<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& once_key,
+                                   Instant deadline, Interrupt interrupt);
+
  private:
   struct Reading;
 
   // The readings, grouped by the server that has their locks.
   using Batches = std::vector<std::pair<Client*, std::vector<Reading*>>>;
   Io<Batches> group_by_server(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt);
-  Io<void> read_all(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt);
+  using ReadBatch = std::function<Io<void>(Client&, const std::vector<Reading*>&)>;
+  Io<std::vector<Reading>> read_locks(const std::vector<LockName>& locks, QueueDetail detail,
+                                      const ReadBatch& read_batch, Instant deadline, Interrupt interrupt);
+  Io<void> read_all(const std::vector<Reading*>& readings, const ReadBatch& read_batch, Instant deadline,
+                    Interrupt interrupt);
   Io<void> read_until_settled(Client& client, std::vector<Reading*> readings, Instant deadline,
                               Interrupt interrupt);
   Io<void> ask_elsewhere(const Reading& reading, Reply* answers, Instant deadline, Interrupt interrupt);

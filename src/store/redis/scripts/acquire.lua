@@ -184,6 +184,7 @@ end
 
 -- Logs the event `what` for a claim that ends without the lock, and leaves the queue.
 local function log_no_lock(what, reason)
+  if Arg.in_series == Flag.yes then return end
   local waiter = waiter_of(token)
   log(what, token, {mode = mode, details = details}, {'waited', text(waiter and now - waiter.since or 0), reason and 'reason', reason})
   leave_queue(token)

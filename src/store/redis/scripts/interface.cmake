@@ -63,6 +63,7 @@ klock_script(acquire Acquire ${lock_parts} FAST_PATH short_acquire
     passes_queue  # Flag: see Claim::passes_queue
     downgrades    # Flag: see Claim::downgrades
     changes_mode  # Flag: see Claim::changes_mode
+    in_series     # Flag: see Claim::in_series
   LIST
     ancestors     # the tokens of our ancestors' holds
 )

@@ -16,8 +16,9 @@ namespace klock::redis {
 // TransactionSession as soon as the server says that it has no scripts, or that this user may not run them.
 class FallbackSession final : public Hold {
  public:
-  FallbackSession(const Topology& topology, const std::string& prefix, Claim claim)
-      : topology_(topology), prefix_(prefix), scripted_(topology, prefix, std::move(claim)) {}
+  FallbackSession(const Topology& topology, const std::string& prefix, Claim claim,
+                  const IdleConnections& idle = {})
+      : topology_(topology), prefix_(prefix), scripted_(topology, prefix, std::move(claim), idle) {}
 
   // For SessionAcquisition.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);

@@ -50,7 +50,8 @@ std::string_view flag(bool is_set) {
 
 }  // namespace
 
-ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix, Claim claim)
+ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix, Claim claim,
+                             const IdleConnections& idle)
     : claim_(std::move(claim)),
       keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
       once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
@@ -63,7 +64,7 @@ ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix
       hold_mode_(mode_),
       keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
       always_probes_(role_check(topology, claim_).has_value()),
-      client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_)) {}
+      client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_), idle) {}
 
 ScriptCall ScriptSession::acquire_call(std::string_view how) {
   const bool probe = always_probes_ || how != How::once;
@@ -89,6 +90,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .passes_queue = flag(claim_.passes_queue && !claim_.downgrades),
                                    .downgrades = flag(claim_.downgrades),
                                    .changes_mode = flag(claim_.changes_mode),
+                                   .in_series = flag(claim_.in_series),
                                    .ancestors = ancestors};
   ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   call.subscribe = how == How::enqueue;

@@ -18,7 +18,8 @@ namespace klock::redis {
 // settle(), return_vote() and note() in place of begin(), attempt() and cancel().
 class ScriptSession final : public Hold {
  public:
-  ScriptSession(const Topology& topology, const std::string& prefix, Claim claim);
+  ScriptSession(const Topology& topology, const std::string& prefix, Claim claim,
+                const IdleConnections& idle = {});
 
   // For SessionAcquisition.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);

@@ -118,8 +118,10 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
 // Decides whether a new holder keeps its connection.
 void Session::settle_as_holder(Limits limits) {
   // Each lock of a run has a connection of its own, and a few runs with many locks must not fill the store.
-  if (caller_.claim.earlier_locks > backend_->kept_connections() / 2 && backend_->is_crowded(limits))
-    is_crowded_ = true;
+  // Nor must the many workers of a batch.
+  const bool is_one_of_many =
+      caller_.claim.in_series || caller_.claim.earlier_locks > backend_->kept_connections() / 2;
+  if (is_one_of_many && backend_->is_crowded(limits)) is_crowded_ = true;
   // A detached hold may never be released, so its share of the cleaning is done now.
   if (caller_.claim.detached)
     backend_->finish({std::min(limits.deadline, BootClock::now() + caller_.claim.ttl / 4), limits.interrupt});

@@ -43,6 +43,7 @@ constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 constexpr Duration k_duplicate_window = milliseconds(1000);
 
 constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
+constexpr Duration k_time_for_releases = std::chrono::seconds(2);  // see JobOptions::function
 
 // The wait status of timeout(1) after it has signalled its command.
 constexpr int k_status_of_timeout = k_exit_max_hold << 8;
@@ -482,10 +483,14 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   cause_ = cause;
   all_.spare_services(false);
   poll_at_ = k_never;
-  kill_at_ = std::min(kill_at_, now + kill_after());
+  const bool stops_itself = options_.function && !command_dead_;
+  kill_at_ = std::min(kill_at_, now + kill_after() + (stops_itself ? k_time_for_releases : Duration()));
   if (now >= kill_due()) return;
   const Duration used = thread_processor_time();
-  report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
+  if (stops_itself)
+    kill(command_, k_stop_runs_signal);
+  else
+    report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
   if (all_.is_large()) time_to_kill_ = time_to_kill(thread_processor_time() - used);
 }

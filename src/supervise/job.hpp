@@ -34,9 +34,17 @@ struct SignalDenied {
   Of of;
 };
 
+// Tells a process of JobOptions::function to stop its runs.
+inline constexpr int k_stop_runs_signal = SIGVTALRM;
+
 struct JobOptions {
   std::vector<std::string> argv;  // the command; not empty
   std::string program;            // argv[0] resolved (find_program)
+  // If set, the command's process calls this in place of the exec, and exits with the result. It has all
+  // signals blocked, and of klock's descriptors only `output_fd`. The function does its work in runs with
+  // guards of their own. So a stop sends only k_stop_runs_signal to that process, and SIGKILL waits two
+  // seconds more if the lease allows, in which those runs can release their locks.
+  std::function<int()> function;
   // An optional command that the first start() runs, with /dev/null as its stdin; a second start() then runs
   // `argv`. Everything that this header says of the command also holds for the check.
   std::vector<std::string> check;

@@ -78,23 +78,31 @@ std::optional<int> parse_name(std::string_view text) {
 
 Result<SignalReader> SignalReader::open() {
   SignalReader signals;
-  sigset_t waiting;
-  sigemptyset(&waiting);
   sigemptyset(&signals.watched_);
-  for (int signal = 1; signal <= SIGRTMAX; ++signal) {
-    if (!can_be_forwarded(signal) || is_ignored(signal)) continue;
-    sigaddset(&signals.watched_, signal);
-    if (ends_waiting(signal)) sigaddset(&waiting, signal);
-  }
-  sigset_t blocked = signals.watched_;
-  sigaddset(&blocked, SIGCHLD);
-  if (sigprocmask(SIG_BLOCK, &blocked, &signals.original_mask_) != 0)
+  for (int signal = 1; signal <= SIGRTMAX; ++signal)
+    if (can_be_forwarded(signal) && !is_ignored(signal)) sigaddset(&signals.watched_, signal);
+  if (sigprocmask(SIG_BLOCK, &signals.watched_, &signals.original_mask_) != 0)
     return system_failure("cannot block signals", errno);
   struct sigaction by_default {};
   struct sigaction before {};
   by_default.sa_handler = SIG_DFL;
   sigaction(SIGCHLD, &by_default, &before);
   signals.chld_was_ignored_ = before.sa_handler == SIG_IGN;
+  return signals.reopen();
+}
+
+Result<SignalReader> SignalReader::reopen() const {
+  SignalReader signals;
+  signals.watched_ = watched_;
+  signals.original_mask_ = original_mask_;
+  signals.chld_was_ignored_ = chld_was_ignored_;
+  sigset_t blocked{};
+  sigorset(&blocked, &watched_, &original_mask_);
+  sigaddset(&blocked, SIGCHLD);
+  sigprocmask(SIG_SETMASK, &blocked, nullptr);
+  sigset_t waiting = watched_;
+  for (int signal = 1; signal < SIGRTMIN; ++signal)
+    if (!ends_waiting(signal)) sigdelset(&waiting, signal);
   signals.fd_.reset(signalfd(-1, &waiting, SFD_NONBLOCK | SFD_CLOEXEC));
   if (!signals.fd_) return system_failure("cannot watch signals", errno);
   return signals;

@@ -27,6 +27,9 @@ class SignalReader {
   // watch_all(). Errors: system.
   static Result<SignalReader> open();
   void watch_all();
+  // A reader in the state that open() has left, with the same signal mask, for a forked child or for the next
+  // run of this process. Pending signals stay pending. Errors: system.
+  Result<SignalReader> reopen() const;
 
   int fd() const { return fd_.get(); }
   // Returns the next pending signal, if any, without blocking. A SIGPIPE that we caused ourselves, by writing

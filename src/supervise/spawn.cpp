@@ -87,18 +87,39 @@ bool point_stdin_to_nothing() {
   return fd >= 0 && dup2(fd, STDIN_FILENO) >= 0;
 }
 
+// Puts the child into its process group, and ties its life to the guard's. Only makes system calls.
+bool enter_group(const ChildArguments& setup) {
+  setup.shared.command.store(getpid());
+  if (setpgid(0, setup.group) != 0) return false;
+  if (setup.group != 0) setup.shared.missed.store(pending_signals(setup.klock_status));
+  // The guard could be killed between our exec and its own next step.
+  if (setup.group == 0) setup.last_resort.arm(-getpid());
+  setup.shared.in_group.store(true);
+  // If the klock process and the guard are both killed, at least the command itself dies with them.
+  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  if (getppid() != setup.guard) _exit(127);  // the guard died before the prctl() above
+  return true;
+}
+
+int fork_function(const ChildArguments& setup) {
+  const pid_t child = fork();
+  if (child < 0) return errno;
+  if (child == 0) {
+    if (!enter_group(setup)) _exit(127);
+    close_descriptors_of_klock({setup.options.output_fd});
+    environ = const_cast<char**>(setup.image.environment);
+    _exit(setup.options.function());
+  }
+  // The guard may have to signal the group before the child has run.
+  setpgid(child, setup.group);
+  setup.shared.command.store(child);
+  return 0;
+}
+
 // Runs in the child, which shares its parent's memory until the exec, and so may only make system calls.
 int child_main(void* argument) {
   const ChildArguments& setup = *static_cast<const ChildArguments*>(argument);
-  setup.shared.command.store(getpid());
-  if (setpgid(0, setup.group) == 0) {
-    if (setup.group != 0) setup.shared.missed.store(pending_signals(setup.klock_status));
-    // The guard could be killed between our exec and its own next step.
-    if (setup.group == 0) setup.last_resort.arm(-getpid());
-    setup.shared.in_group.store(true);
-    // If the klock process and the guard are both killed, at least the command itself dies with them.
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != setup.guard) _exit(127);  // the guard died before the prctl() above
+  if (enter_group(setup)) {
     if (setup.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
     sigprocmask(SIG_SETMASK, &setup.options.original_mask, nullptr);
     if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.options.output_fd))
@@ -114,6 +135,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
   if (group != 0)
     status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
   ChildArguments setup{image, options, getpid(), group, shared, last_resort, status.get()};
+  if (options.function) return fork_function(setup);
   shared.exec_error.store(0);
   // This clone(2) works like vfork(2). vfork() itself is avoided because the thread sanitizer replaces it
   // with a plain fork, after which we would go on before the child's exec.

@@ -29,11 +29,12 @@ void tell_once(const Messenger& say, const std::string& text) {
 // Opens the store, and wraps it so that its events are logged. To keep start-up fast, a store that logs
 // events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
-                                               const Messenger& say) {
+                                               const Messenger& say, bool warns = true) {
+  const Messenger warn = warns ? say : Messenger(-1);
   auto store = open_store(url, settings.prefix.value,
-                          [say](const Error& warning) { say.tell(about({}, warning, {})); });
-  if (const auto gap = say.verbose() ? exclusion_gap(url) : std::nullopt)
-    say.explain(about({}, gap->what, store->describe(), gap->remedy));
+                          [warn](const Error& warning) { warn.tell(about({}, warning, {})); });
+  if (const auto gap = warn.verbose() ? exclusion_gap(url) : std::nullopt)
+    warn.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;
   if (store->capabilities().logs_events && file.empty()) return store;
   return record_events(std::move(store),
@@ -61,6 +62,11 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
                 "use the default store, and let the service write to the host's /run/lock/klock.all"));
   context.settings = std::move(settings);
   return context;
+}
+
+Context reopen_context(const Context& context) {
+  return {context.settings, context.say,
+          open_recorded_store(context.settings.url, context.settings, context.say, false)};
 }
 
 std::unique_ptr<LockStore> open_host_store(const Context& context) {

@@ -25,6 +25,9 @@ struct Context {
 // Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
+// A copy of `context` with a store object of its own, for a forked process. It repeats no warning.
+Context reopen_context(const Context& context);
+
 // Opens the local store, with the same event logging as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
 

@@ -38,8 +38,16 @@ struct RunRequest : LockRequest {
   std::optional<Duration> expect = {};     // see JobRef
   std::optional<std::string> job = {};     // --job, checked and in its normal spelling
   std::optional<std::string> output = {};  // --output
+  std::optional<std::string> item = {};    // the run is this item of `klock each`, and so no job
   bool dry_run = false;
   bool json = false;  // for the report of --dry-run
+};
+
+// `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its `{}`.
+struct EachRequest : RunRequest {
+  std::optional<std::string> round;  // --once: the key of the items' markers
+  std::size_t parallel = 1;          // -P
+  bool null = false;                 // -0
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.

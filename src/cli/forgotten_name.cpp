@@ -55,15 +55,16 @@ bool is_wrapper(std::string_view name) {
              without_bin_directory(name));
 }
 
-std::string no_name_given(const std::string& name) {
-  return "no name given? '" + name + "' was taken as the lock's name; write 'klock run NAME -- " + name +
-         " ...', or 'klock run " + name + " -- COMMAND' if that is the name";
+std::string no_name_given(const Syntax& syntax, const std::string& name) {
+  const std::string klock = "klock " + std::string(syntax.command) + " ";
+  return "no name given? '" + name + "' was taken as the lock's name; write '" + klock + "NAME -- " + name +
+         " ...', or '" + klock + name + " -- COMMAND' if that is the name";
 }
 
 Status check_name_is_given(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   if (!words.has_double_dash && (changes_user(name) || (begins_with_argument(words) && is_wrapper(name))))
-    return usage_error(no_name_given(name));
+    return usage_error(no_name_given(*words.syntax, name));
   return {};
 }
 

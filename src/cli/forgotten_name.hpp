@@ -14,7 +14,7 @@ namespace klock {
 bool is_wrapper(std::string_view name);
 
 // The message for a lock name that is probably the start of the command, such as "sudo".
-std::string no_name_given(const std::string& name);
+std::string no_name_given(const Syntax& syntax, const std::string& name);
 
 // Refuses the names that klock-syntax(7) lists under "A forgotten name", unless a `--` has ended the options.
 // Precondition: `words` has an operand. Errors: usage.

@@ -32,15 +32,23 @@ constexpr Option k_options[] = {
      .uses = {{"run", Heading::waiting, 7, "as --latest; also stop a holder that gave this"}}},
     {.name = "once", .value = a_text("KEY", "key"),
      .uses = {{"run", Heading::once, 1, "skip if KEY is marked done; mark it on success",
-               "skip if this key is marked done"}}},
+               "skip if this key is marked done"},
+              {"each", Heading::once, 1, "a new round: mark the items with KEY",
+               "mark the items with this key"}}},
     {.name = "unless", .value = a_shell_command("'CHECK'"),
      .uses = {{"run", Heading::once, 3, "skip if CHECK, run under the lock, exits 0",
                "skip if this shell command exits 0 under the lock"}}},
     {.letter = 'c', .value = a_shell_command("STRING"), .trait = Trait::is_the_command,
-     .uses = {{"run", Heading::command, 1, "run STRING with $SHELL -c, else /bin/sh -c",
+     .uses = {{"run, each", Heading::command, 1, "run STRING with $SHELL -c, else /bin/sh -c",
                "run this with the shell"}}},
     {.name = "dry-run",
-     .uses = {{"run, flock", Heading::command, 9, "only show what would happen"}}},
+     .uses = {{"run, flock", Heading::command, 9, "only show what would happen"},
+              {"each", Heading::items, 3, "only show which are done, running or pending"}}},
+    {.name = "max-procs", .letter = 'P', .value = a_number(),
+     .uses = {{"each", Heading::items, 1, "run up to N items at once (default 1)",
+               "run up to this many items at once"}}},
+    {.name = "null", .letter = '0',
+     .uses = {{"each", Heading::items, 2, "items end with NUL, as from find -print0"}}},
 
     // The options of flock(1). Here -n, -w and -E are not settings, because a configuration file must not
     // change what a flock invocation means.
@@ -124,13 +132,15 @@ constexpr Option k_options[] = {
      .uses = {{"stats, jobs", Heading::output, 1, "the text format of Prometheus"}}},
     {.name = "expect", .value = a_duration(), .one_of = "format",
      .uses = {{"stats", Heading::output, 2, "report groups without a success in this time"},
-              {"run, flock", Heading::reporting, 5, "the job is late after D without a success",
+              {"run, each, flock", Heading::reporting, 5, "the job is late after D without a success",
                "the job is late after this long without a success"}}},
     {.name = "job", .value = a_text("NAME", "job"),
      .uses = {{"run, flock", Heading::reporting, 4, "the job's name, if several jobs share the lock"}}},
     {.name = "output", .value = a_file(),
      .uses = {{"run, flock", Heading::reporting, 6, "append output to FILE; store its end on failure",
-               "append the command's output to this file"}}},
+               "append the command's output to this file"},
+              {"each", Heading::reporting, 6, "append output to FILE; store which items failed",
+               "append the commands' output to this file"}}},
     {.name = "failed",
      .uses = {{"jobs", Heading::listing, 1, "only the jobs that have failed, with their output"}}},
     {.name = "wait", .letter = 'w', .value = a_duration(),
@@ -148,7 +158,7 @@ constexpr Option k_options[] = {
      .uses = {{k_with_a_store, Heading::store, 3, "exactly KEY in the store, not prefix and NAME",
                "use exactly this key in the store"}}},
     {.name = "json", .one_of = "format", .offered_in = "status, list, log, stats, jobs, once, doctor",
-     .uses = {{"run, flock", Heading::general, 3, "print JSON, with --dry-run"},
+     .uses = {{"run, each, flock", Heading::general, 3, "print JSON, with --dry-run"},
               {k_everywhere, Heading::general, 3, "JSON output (status, list, log, stats and others)",
                "print JSON"}}},
     {.name = "help", .letter = 'h', .trait = Trait::ends_line,
@@ -187,6 +197,8 @@ std::string_view title_of(Heading heading) {
   switch (heading) {
     case Heading::lock:
       return "Lock";
+    case Heading::items:
+      return "Items";
     case Heading::waiting:
       return "Waiting";
     case Heading::once:

@@ -8,6 +8,7 @@
 #include "config/values/moment.hpp"
 #include "config/values/value_forms.hpp"
 #include "output/shell_quote.hpp"
+#include "util/text/number.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
@@ -16,6 +17,7 @@
 namespace klock {
 namespace {
 
+constexpr std::size_t k_most_parallel = 256;
 constexpr Duration k_shortest_interval = std::chrono::milliseconds(100);
 
 Status add_once(const ParsedWords& words, RunRequest& request) {
@@ -43,16 +45,16 @@ Status add_latest(const ParsedWords& words, RunRequest& request) {
   return refuse_together(words, option, "max-waiters", "a full queue would refuse the newest run");
 }
 
-Status check_command(const RunRequest& request) {
+Status check_command(const std::string& subcommand, const RunRequest& request) {
   if (!request.shell_command && request.command.empty())
-    return usage_error(
-        "'" + request.name +
-        "' was taken as the lock's name, and no command follows it; write 'klock run NAME COMMAND'");
+    return usage_error("'" + request.name +
+                       "' was taken as the lock's name, and no command follows it; write 'klock " +
+                       subcommand + " NAME COMMAND'");
   if (!request.shell_command || request.command.empty()) return {};
   std::string all = *request.shell_command;
   for (const std::string& word : request.command) all += " " + word;
-  return usage_error("-c takes the whole shell command as one word: klock run " + request.name + " -c " +
-                     shell_quoted(all));
+  return usage_error("-c takes the whole shell command as one word: klock " + subcommand + " " +
+                     request.name + " -c " + shell_quoted(all));
 }
 
 Result<WatchSort> sort_of(const ParsedWords& words) {
@@ -108,7 +110,7 @@ Status add_job(const ParsedWords& words, RunRequest& request) {
   request.shell_command = value_of(words, {}, 'c');
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
-  KLOCK_CHECK(check_command(request));
+  KLOCK_CHECK(check_command(std::string(words.syntax->command), request));
   return add_job_options(words, request);
 }
 
@@ -126,6 +128,28 @@ Result<RunRequest> run_request(const ParsedWords& words) {
   for (const GivenOption& given : words.options)
     if (given.option->name == "also") request.also.push_back(given.value);
   KLOCK_CHECK(add_job(words, request));
+  return request;
+}
+
+Result<EachRequest> each_request(const ParsedWords& words) {
+  if (words.operands.empty()) return usage_error("the batch's NAME is missing");
+  if (is_given(words, "key"))
+    return usage_error("--key does not apply to each: every item has a key of its own");
+  KLOCK_CHECK(check_name_is_given(words));
+  KLOCK_CHECK(check_nonblock(words));
+  KLOCK_TRY(request, request_for_a_lock<EachRequest>(words));
+  request.mode = Mode::shared;
+  request.null = is_given(words, "null");
+  request.round = value_of(words, "once");
+  if (request.round) KLOCK_CHECK(check_once_key(*request.round));
+  const std::string parallel = value_of(words, "max-procs").value_or("1");
+  request.parallel = to_number<std::size_t>(parallel).value_or(0);
+  if (request.parallel == 0 || request.parallel > k_most_parallel)
+    return usage_error("-P: '" + parallel + "' is not a number from 1 to " + std::to_string(k_most_parallel));
+  request.dry_run = is_given(words, "dry-run");
+  request.json = is_given(words, "json");
+  if (!request.dry_run || !words.command.empty() || value_of(words, {}, 'c'))
+    KLOCK_CHECK(add_job(words, request));
   return request;
 }
 

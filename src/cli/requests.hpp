@@ -11,6 +11,7 @@
 namespace klock {
 
 Result<RunRequest> run_request(const ParsedWords& words);
+Result<EachRequest> each_request(const ParsedWords& words);
 Result<FlockRequest> flock_request(const ParsedWords& words);
 Result<OnceRequest> once_request(const ParsedWords& words);
 Result<StatusRequest> status_request(const ParsedWords& words);

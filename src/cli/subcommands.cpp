@@ -55,6 +55,24 @@ Environment:
   KLOCK_HELD, KLOCK_PLACES                          given to it for nested runs
 )";
 
+constexpr std::string_view k_each_notes =
+    R"(The items are the lines of standard input. The command gets an item in place of
+each pair of empty braces, or else as its last argument; with -c, write
+"$KLOCK_ITEM". An item that succeeds is marked as done. All calls with the same
+NAME and store share the work, and a later call does only what is left.
+
+Exit status:
+  0         every item is done, by whichever host
+  64, 65    usage, bad list
+  69        store unreachable
+  75        items are left: busy, or the job is paused (-E changes it)
+  76        a holder is overdue (--overdue)
+  77, 78    store refused us, configuration wrong
+  79        the hold of NAME was lost or forced
+  123       an item has failed
+  128+S     ended by signal S
+)";
+
 constexpr std::string_view k_flock_notes =
     R"(Locks FILE as flock(1) does, and then its real path in the store. So the line
 excludes all hosts, not only this one; with --url local: only this one.
@@ -194,9 +212,9 @@ Exit status:
 )";
 
 constexpr std::string_view k_jobs_notes =
-    R"(A job is a name under which run, or flock with a command, has run. Its state
-is paused, late (see run --expect), running, failed, ok or new. RECENT has the
-last results, the newest on the right: + is a success, and x a failure.
+    R"(A job is a name under which run, each, or flock with a command has run. Its
+state is paused, late (see run --expect), running, failed, ok or new. RECENT has
+the last results, the newest on the right: + is a success, and x a failure.
 
 Exit status:
   0         done, also when there is nothing to show
@@ -276,6 +294,17 @@ constexpr Syntax k_subcommands[] = {
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
      .perform = perform<run_request, run>},
+    {.command = "each",
+     .usage = "[OPTIONS] NAME [--] COMMAND [ARG...]\n"
+              "       klock each [OPTIONS] NAME -c 'SHELL COMMAND'\n"
+              "       klock each [OPTIONS] --dry-run NAME",
+     .summary = "do each item of a list once, on any host",
+     .examples = "  find in -name '*.csv' | klock each -P 4 import -- ./load.sh {}\n"
+                 "  find in -name '*.csv' | klock each --dry-run import\n",
+     .notes = k_each_notes,
+     .words = Words::name_and_command,
+     .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
+     .perform = perform<each_request, each>},
     {.command = "flock",
      .usage = "[OPTIONS] FILE|DIR COMMAND [ARG...]\n"
               "       klock flock [OPTIONS] FILE|DIR -c 'SHELL COMMAND'\n"

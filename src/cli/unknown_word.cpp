@@ -58,6 +58,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"e, write", "exclusive"},
     {"read", "shared"},
     {"j, P, n=, jobs, max-procs, limit, max, count, concurrency, semaphore", "slots"},
+    {"j, jobs, parallel, slots", "max-procs", "use -P N"},
     {"lease, expire, expires, expiry, session-ttl, ex, px", "ttl"},
     {"max-time, time-limit, deadline", "max-hold"},
     {"exit-code", "conflict-exit-code"},

@@ -94,7 +94,7 @@ class Splitter {
     // -a`. So leave out the advice about klock's options.
     if (option.size() == 2) what = "unknown option '" + option + "'";
     const std::string& name = split_.operands.front();
-    if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(name)));
+    if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(syntax_, name)));
     // Fail even if the word may belong to the command: otherwise a mistyped option would be run as the
     // command.
     return failure(

@@ -11,6 +11,7 @@ namespace klock {
 int acquire(const AcquireRequest& request);
 int check(const HoldingRequest& request);
 int doctor(const DoctorRequest& request);
+int each(const EachRequest& request);
 int flock_command(const FlockRequest& request);
 int force_release(const ForceReleaseRequest& request);
 int jobs(const JobsRequest& request);

@@ -90,7 +90,7 @@ void drop_unused_file_settings(RawValues& values, std::string_view subcommand) {
     const Option* const row = find_setting(entry.first);
     return entry.second.from_file() && row != nullptr &&
            (has_item(row->flag_only_for, subcommand) ||
-            (subcommand == "flock" && !counts_for(*row, subcommand)));
+            (has_item("flock, each", subcommand) && !counts_for(*row, subcommand)));
   });
 }
 

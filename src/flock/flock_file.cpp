@@ -116,7 +116,7 @@ Result<std::string> FlockFile::path_if_opened(const std::string& path) {
 Result<FlockFile> FlockFile::inherit(int fd) {
   // Refuse a descriptor that is closed, or close-on-exec: the latter cannot have come from the caller.
   if (fcntl(fd, F_GETFD) != 0)
-    return failure(ErrorKind::bad_descriptor, std::strerror(EBADF),
+    return failure(ErrorKind::bad_input, std::strerror(EBADF),
                    "open it for klock, as in ( ... ) " + std::to_string(fd) + ">FILE");
   FlockFile file;
   file.inherited_ = fd;
@@ -152,7 +152,7 @@ Result<bool> FlockFile::lock(bool shared, Instant limit) {
     if ((code == EBADF || code == EIO) && !shared && !is_inherited() && access == O_RDONLY)
       access = O_RDWR;
     else if (code != 0)
-      return failure(code == ENOLCK || code == ENOMEM ? ErrorKind::system : ErrorKind::bad_descriptor,
+      return failure(code == ENOLCK || code == ENOMEM ? ErrorKind::system : ErrorKind::bad_input,
                      std::string("cannot lock the file: ") + std::strerror(code));
     Fd previous = std::move(opened_);
     const Status reopened = open_as(access);

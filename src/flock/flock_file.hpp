@@ -18,7 +18,7 @@ class FlockFile {
   static Result<FlockFile> open(const std::string& path);
   // Returns what path() would after open(), but opens and creates nothing. Errors: those of open().
   static Result<std::string> path_if_opened(const std::string& path);
-  // Uses a descriptor of the caller, which this class never closes. Errors: bad_descriptor.
+  // Uses a descriptor of the caller, which this class never closes. Errors: bad_input.
   static Result<FlockFile> inherit(int fd);
 
   // Blocks until the file is locked (true) or `limit` has passed (false); always tries at least once. If the

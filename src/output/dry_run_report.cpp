@@ -101,4 +101,10 @@ std::string dry_run_json(const DryRunReport& report) {
                    {"reason", null_unless(!report.forecast.reason.empty(), report.forecast.reason)}});
 }
 
+std::string item_json(std::string_view item, const std::string& name, const char* state) {
+  std::string line = as_line({{"item", item}, {"name", name}, {"state", state}});
+  line.pop_back();
+  return line;
+}
+
 }  // namespace klock

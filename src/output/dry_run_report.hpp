@@ -48,4 +48,7 @@ struct DryRunReport {
 std::string dry_run_text(const DryRunReport& report);
 std::string dry_run_json(const DryRunReport& report);
 
+// For `klock each`: one element of the array, without a newline.
+std::string item_json(std::string_view item, const std::string& name, const char* state);
+
 }  // namespace klock

@@ -12,7 +12,7 @@ enum ExitStatus : int {
   k_exit_warning = 1,  // `klock doctor` has found a warning
   k_exit_danger = 2,   // `klock doctor` has found a danger
   k_exit_usage = 64,
-  k_exit_bad_descriptor = 65,
+  k_exit_bad_input = 65,
   k_exit_no_file = 66,
   k_exit_unavailable = 69,
   k_exit_internal = 70,
@@ -23,6 +23,7 @@ enum ExitStatus : int {
   k_exit_refused = 77,
   k_exit_config = 78,
   k_exit_lost = 79,
+  k_exit_item_failed = 123,
   k_exit_max_hold = 124,
   k_exit_cannot_execute = 126,
   k_exit_not_found = 127,
@@ -44,8 +45,8 @@ constexpr int exit_status(ErrorKind kind) {
       return k_exit_refused;
     case ErrorKind::forced:
       return k_exit_lost;
-    case ErrorKind::bad_descriptor:
-      return k_exit_bad_descriptor;
+    case ErrorKind::bad_input:
+      return k_exit_bad_input;
     case ErrorKind::no_file:
       return k_exit_no_file;
     case ErrorKind::no_room:

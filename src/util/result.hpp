@@ -12,19 +12,19 @@ namespace klock {
 // The few kinds of failure that someone can act on. The number after each is its exit status
 // (exit_status.hpp). What a lock can answer (held, busy, not mine, gone) is never an error: those are values.
 enum class ErrorKind {
-  usage,           // the command line is wrong                      64
-  config,          // a file or the environment is wrong             78
-  unreachable,     // the store gave no usable answer in time        69
-  not_ready,       // the store is there, but takes no locks now     69
-  unsafe,          // the store keeps the lock less safely than asked 69
-  refused,         // the store understood us and said no            77
-  protocol,        // the other side does not speak our protocol     69
-  forced,          // somebody ended the hold                        79
-  bad_descriptor,  // `klock flock`: FD is not open                  65
-  no_file,         // `klock flock`: FILE cannot be opened           66
-  no_room,         // `klock flock`: the disk is full or read-only   73
-  system,          // an operating system call failed                71
-  internal         // a fault of klock itself                        70
+  usage,        // the command line is wrong                      64
+  config,       // a file or the environment is wrong             78
+  unreachable,  // the store gave no usable answer in time        69
+  not_ready,    // the store is there, but takes no locks now     69
+  unsafe,       // the store keeps the lock less safely than asked 69
+  refused,      // the store understood us and said no            77
+  protocol,     // the other side does not speak our protocol     69
+  forced,       // somebody ended the hold                        79
+  bad_input,    // the FD of `flock`, or the list of `each`       65
+  no_file,      // `klock flock`: FILE cannot be opened           66
+  no_room,      // `klock flock`: the disk is full or read-only   73
+  system,       // an operating system call failed                71
+  internal      // a fault of klock itself                        70
 };
 
 // An error is shown as "klock: NAME: <what> (<store>); <hint>". So `what` begins in lower case, has no full

@@ -18,7 +18,7 @@ FILES = {"bash": "klock.bash", "zsh": "_klock", "fish": "klock.fish"}
 # Accepted everywhere, but offered only where they mean something.
 NOT_OFFERED = {
     "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "completion"},
-    "--key": {"flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
+    "--key": {"each", "flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
 }
 
 ASK_BASH = r"""
@@ -97,7 +97,7 @@ def check_options(found, env):
 def check_words(found, env):
     names = {"nightly", "night:a"}
     for shell, ask in (("bash", ask_bash), ("zsh", ask_zsh), ("fish", ask_fish)):
-        for line in ("klock run nig", "klock run -w 5 nig", "klock status nig", "klock force-release -y nig",
+        for line in ("klock run nig", "klock run -w 5 nig", "klock status nig", "klock each -P 4 nig", "klock force-release -y nig",
                      "klock acquire --slots 3 nig", "klock release --token 0 nig", "klock wait nig"):
             expect(found, shell, line, ask(line, env), names)
         for line in "klock pause ende", "klock jobs ende":

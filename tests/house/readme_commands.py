@@ -66,6 +66,11 @@ class Reader:
             script = directory / (name + (".py" if name == "manage" else ".sh"))
             script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
             script.chmod(0o755)
+        (directory / "load.sh").write_text('#!/bin/sh\ngrep -q , "$1"\n')
+        (directory / "load.sh").chmod(0o755)
+        (directory / "in").mkdir()
+        for month, text in ("March", "broken"), ("April", "1,2"):
+            (directory / f"in/Orders {month}.csv").write_text(text)
 
     def start(self, line):
         self.typed.add(bare(line))
@@ -118,7 +123,7 @@ def silent_lines(reader, lines):
 
 def other_tools(reader, text):
     yield from silent_lines(reader, re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M))
-    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 6, 1]:
+    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 5, 1]:
         yield f"the jobs ran {runs} times"
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SUBCOMMANDS = (
-    "run", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
+    "run", "each", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
     "jobs", "pause", "resume", "once", "doctor", "completion"
 )
 
@@ -21,8 +21,8 @@ def help_text(subcommand=None):
 
 def parse_spec(spec):
     """ "-w, --wait D" -> {"-w": True, "--wait": True} """
-    options = re.findall(r"(?<![\w-])(--?[A-Za-z][\w-]*)", spec)
-    rest = re.sub(r"(?<![\w-])--?[A-Za-z][\w-]*", "", spec)
+    options = re.findall(r"(?<![\w-])(--?[A-Za-z0][\w-]*)", spec)
+    rest = re.sub(r"(?<![\w-])--?[A-Za-z0][\w-]*", "", spec)
     takes_value = bool(re.search(r"\w", rest))
     return {option: takes_value for option in options}
 

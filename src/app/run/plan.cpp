@@ -58,6 +58,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   claim.min_hold = settings.min_hold.value;
   claim.reclaim = settings.on_gone.value == OnGone::reclaim;
   claim.ancestors = ancestor_tokens();
+  claim.in_series = request.item.has_value();
   if (request.latest) claim.max_waiters.reset();
   std::vector<Claim> claims{claim};
   for (const std::string& name : request.also) {
@@ -156,7 +157,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
-  KLOCK_CHECK(plan_record(request, settings, plan));
+  if (!request.item) KLOCK_CHECK(plan_record(request, settings, plan));
   plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.job);
   return plan;

@@ -87,9 +87,10 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
   return std::move(run.outcome);
 }
 
-Result<bool> plan_run(Run& run) {
+Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
   KLOCK_TRY(plan, make_plan(run.request, run.context()));
   run.plan = std::move(plan);
+  if (adjust) adjust(run.plan);
   if (!prepare_start(run)) {
     record_failed_start(run);
     return false;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-// The steps of a run, which `klock run` (commands/run.cpp) and `klock flock` (app/flock/flock_command.cpp)
-// put together. They are for the main thread, and each takes the Run as the step before has left it.
+// The steps of a run, which `klock run` (commands/run.cpp), `klock flock` (app/flock/flock_command.cpp) and
+// `klock each` (app/each) put together. They are for the main thread, and each takes the Run as the step
+// before has left it.
 #pragma once
 
 #include "app/acquire/fallback.hpp"
@@ -58,9 +59,9 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
                        const std::function<Status(Run&)>& steps, bool is_display_only = false);
 
 // Fills in Run::plan, and makes all checks that need no answer from the store. If the program is missing or
-// not executable, or the file of --output cannot be opened, reports that and returns false. Errors: usage,
-// config, system.
-Result<bool> plan_run(Run& run);
+// not executable, or the file of --output cannot be opened, reports that and returns false. `adjust` may
+// change the plan before that. Errors: usage, config, system.
+Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust = {});
 
 // Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
 // arranges for this call. `started` says whether the command was started. The release takes ten seconds at
@@ -85,6 +86,9 @@ struct Work {
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
   // An ending signal has come during the work, or a signal has ended the release.
   bool is_signalled = end.asked_to_end != 0 || end.passed_on.signal != 0;
+  bool has_result = true;                  // false: the job has neither succeeded nor failed
+  bool is_marked = false;                  // the store has confirmed the marker of --once
+  std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
 };
 
 // Runs the check of --unless, if there is one, and then the command, unless the check's answer forbids that.

@@ -26,7 +26,8 @@ std::string line_of_work(const Run& run, const Work& work) {
   if (work.end.exec_error) return line_of_failed_start(run);
   if (report.outcome == "skipped")
     return end_line(run, EventKind::released, RunResult::none, k_unless_reason);
-  if (report.outcome == "interrupted") return end_line(run, EventKind::released, RunResult::none, {});
+  if (report.outcome == "interrupted" || !work.has_result)
+    return end_line(run, EventKind::released, RunResult::none, {});
   const EventKind kind = report.outcome == "forced" ? EventKind::forced
                          : report.outcome == "lost" ? EventKind::lost
                                                     : EventKind::released;
@@ -106,7 +107,7 @@ void record_work(Run& run, const Work& work) {
   if (report.exit_status == 0 || report.outcome == "skipped" ||
       (run.locks->lease().joined && !run.has_joined_start))
     return;
-  if (const std::string output = run.output.tail(); !output.empty())
+  if (const std::string output = work.output ? *work.output : run.output.tail(); !output.empty())
     JobWriter(run.context()).append(claim.job->name, output_line(claim, output));
 }
 

@@ -37,7 +37,8 @@ class Release {
         signals_(run.signals),
         claims_(run.plan.claims),
         marker_limit_(limit_for_late_marker(run, job)),
-        limit_(limit) {}
+        limit_(limit),
+        is_item_(run.request.item.has_value()) {}
 
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
@@ -55,10 +56,12 @@ class Release {
   bool write_owed_marker(const HeldLock& lock);
 
   bool has_given_up() const { return given_up_; }
+  bool has_marked() const { return has_marked_; }
 
  private:
   bool may_mark_late() const { return !given_up_ && BootClock::now() < marker_limit_; }
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
+  void note_marker(bool complete, ReleaseResult& released);
   void tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const;
   bool gives_up();
   const Claim& claim_of(const HeldLock& lock) const {
@@ -71,7 +74,9 @@ class Release {
   const std::vector<Claim>& claims_;
   const Instant marker_limit_;
   const Instant limit_;  // for a release that writes no marker
+  const bool is_item_;
   bool owes_marker_ = false;
+  bool has_marked_ = false;
   const Instant begun_ = BootClock::now();
   std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
   bool given_up_ = false;                            // a signal came: no lock gets another round
@@ -101,9 +106,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     if (complete) context_.say.tell(about(lock.name, k_ended, context_.store->describe(), k_doubtful_mark));
     return complete ? End::unknown : ends(End::unknown, k_ended);
   }
-  const Instant deadline = std::min(until, limit);
-  for (;;) {
-    const Interrupt interrupt{signals_.fd()};
+  Instant deadline = std::min(until, limit);
+  for (Interrupt interrupt{signals_.fd()};;) {
     auto released = lock.hold->release(how, deadline, interrupt);
     if (!released) {
       trouble = "the release could not be confirmed: " + released.error().what;
@@ -111,17 +115,26 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       return unconfirmed(lock, complete, trouble);
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
-    if (!released->marker && may_mark_late()) {
-      owes_marker_ = true;
-      released->marker = {};
-    }
+    note_marker(complete, *released);
     tell_remarks(lock, *released, complete ? job.asked_to_end : 0);
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
-    if (gives_up()) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
+    if (!gives_up()) continue;
+    if (!is_item_) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
+    // A signal to a batch often meets the release of an item, which would be done again without its marker.
+    interrupt = {};
+    deadline = std::min(deadline, store_deadline(context_.settings));
   }
+}
+
+// A marker that we will write later does not count as missing.
+void Release::note_marker(bool complete, ReleaseResult& released) {
+  has_marked_ |= complete && released.marker && released.status == Released::done;
+  if (released.marker || !may_mark_late()) return;
+  owes_marker_ = true;
+  released.marker = {};
 }
 
 // `signal` has asked a command to end whose work is marked as completed; otherwise it is 0.
@@ -160,6 +173,7 @@ bool Release::write_owed_marker(const HeldLock& lock) {
     const Status written = write_late_marker(*context_.store, claim_of(lock), marker_limit_, interrupt);
     if (written) {
       context_.say.tell(about(lock.name, "the mark of --once is set now", context_.store->describe(), {}));
+      has_marked_ = true;
       return true;
     }
     if (is_raised(interrupt)) continue;
@@ -242,8 +256,10 @@ void release_locks(Run& run, Work& work) {
     any_lost |= end == Release::End::not_ours;
     return true;
   });
-  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(job) == RunResult::succeeded)
+  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(job) == RunResult::succeeded &&
+      !run.request.item)
     record_late_success(run, ended);
+  work.is_marked = release.has_marked();
   work.is_signalled |= release.has_given_up();
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();

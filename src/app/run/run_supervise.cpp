@@ -33,6 +33,10 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
       [&run](auto& name, auto& what, auto& hint) { run.tell(name, what, hint); });
   KLOCK_CHECK(supervisor->prepare());
   std::vector<std::string> environment;
+  if (run.request.item) {
+    supervisor->stop_on(k_stop_runs_signal);
+    environment.push_back("KLOCK_ITEM=" + *run.request.item);
+  }
   for (const auto& [name, value] :
        variables_with_place(run.request, run.settings, run.plan.claims, run.fallback.fallback(), run.fence))
     environment.push_back(name + "=" + value);

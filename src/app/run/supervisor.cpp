@@ -218,7 +218,10 @@ void Supervisor::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
     if (end_.asked_to_end == 0 && asks_to_end(number)) end_.asked_to_end = number;
-    job_.forward(*signal);
+    if (number == stop_on_)
+      job_.stop(StopCause::forced);
+    else
+      job_.forward(*signal);
   }
 }
 

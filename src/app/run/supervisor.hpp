@@ -59,6 +59,9 @@ class Supervisor {
   // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
 
+  // Makes `signal` stop the command, instead of being passed on.
+  void stop_on(int signal) { stop_on_ = signal; }
+
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
   // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned` says
   // that the user has been warned already that the command cannot be stopped; otherwise run() checks for
@@ -106,6 +109,7 @@ class Supervisor {
   Instant renewing_from_;  // when to start the renewal threads; k_never once they run
   Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};
   Instant next_unstoppable_check_ = k_never;
+  int stop_on_ = 0;
   bool warned_ = false;
   bool may_tell_overlap_ = true;
   JobOutcome end_;

@@ -52,6 +52,7 @@ inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "1 or 
 // The headings of --help, in order.
 enum class Heading {
   lock,
+  items,
   waiting,
   once,
   lease,

@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 from postgres import PgBouncer, Postgres
-from support import flock, shells
+from support import each, flock, shells
 from support.certificates import Authority
 from support.every_kind import MAKERS
 from support.ports import free_port
@@ -213,3 +213,9 @@ def test_a_hold_remembers_its_store(store):
     done = store.run("run", "n", "--", "env", "-uKLOCK_URL", "-uKLOCK_PREFIX", "-uKLOCK_TLS_CA",
                      store.path, "run", "-v", "n", "--", store.path, "check", "n")
     assert done.status == 0 and "joins the hold" in done.err, done.err
+
+
+@but_on_redlock
+def test_each_does_every_item_once(store):
+    calls = [each.run(store, items, "echo") for items in ("ab", "abc")]
+    assert [(call.status, call.out, call.err) for call in calls] == [(0, "a\nb\n", ""), (0, "c\n", "")]

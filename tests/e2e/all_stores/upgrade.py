@@ -7,7 +7,7 @@ import re
 import time
 
 import pytest
-from support import shells
+from support import each, shells
 from support.flock import await_free, in_store, name_of, script_up
 from support.loops import Loops
 from support.proc import SLOW, alive, wait_until, wipe_out
@@ -293,3 +293,17 @@ def test_a_pattern_waits_for_an_old_run_and_leaves_an_old_pause(store, old):
     let_go(holder)
     assert store.run("pause", "*", "--for", "2h", "-w", "1m").status == 0 and store.run("resume", "*", "app:*").status == 0
     assert [name for name, job in jobs(old).items() if job["paused"]] == ["mailing"]
+
+
+@beside_each
+def test_a_release_shares_the_locks_and_marks_of_items_and_cleans_none_away(store, old):
+    assert old.run("run", "--once", "done", "n:a", "true").status == 0
+    holder = old.hold("n:b")
+    done = each.run(store, ["a", "b", "c d"], "-n", "echo")
+    assert (done.status, done.out) == (75, "c d\n")
+    let_go(holder)
+    for number in range(100):  # These runs clean up now and then.
+        assert old.run("run", "--once", str(number), "m", "true").status == 0
+    assert old.run("list").status == 0 and old.run("run", "--once", "done", "n:c%20d", "false").status == 0
+    call = each.await_output(each.start(store, ["a", "c d", "b"], "-c", each.GATED), "b")
+    assert old.run("force-release", "--yes", "n").status == 0 and call.wait() == 79

@@ -31,7 +31,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 29 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 30 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -324,3 +324,21 @@ def test_script_that_is_told(kitchen):
     done = kitchen.run("backup")
     assert done.status == 79 and "lost the lock" in done.err
     assert kitchen.logged() == ["make-snapshot"]
+
+
+def test_the_inbox_loads_each_complete_file_once_and_leaves_a_busy_one_silently(kitchen, tmp_path):
+    (line,) = blocks("An inbox")
+    inbox = tmp_path / "inbox"
+    command = cron_command(line).replace("/srv/inbox", str(inbox))
+    kitchen.logs("load-orders")
+    assert kitchen.shell(command).status != 0
+    inbox.mkdir()
+    for name in "Orders March.csv", "busy.csv", "stalled.csv.part":
+        (inbox / name).touch()
+        os.utime(inbox / name, (1, 1))
+    (inbox / "growing.csv").touch()
+    kitchen.klock.hold("inbox:./busy.csv")
+    for _ in range(2):
+        done = kitchen.shell(command)
+        assert (done.status, done.err) == (0, "") and kitchen.logged() == ["load-orders ./Orders March.csv"]
+    assert not kitchen.left_out("An inbox")

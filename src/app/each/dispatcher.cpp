@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: MIT
+#include "app/each/dispatcher.hpp"
+
+#include "app/acquire/overdue.hpp"
+#include "app/each/progress_line.hpp"
+#include "app/each/workers.hpp"
+#include "app/wait/waiting.hpp"
+#include "lease/jobs/job_line.hpp"
+#include "supervise/job.hpp"
+#include "util/command_line.hpp"
+#include "util/exit_status.hpp"
+
+namespace klock {
+namespace {
+
+// After so many inspections that only find others at work, a call keeps to the budget of a waiter.
+constexpr int k_eager_inspections = 8;
+
+// Drops whole lines until the record of the job has room for the rest.
+void add_failure_line(FailureLines& failures, const std::string& line) {
+  std::string lines = failures.text.data();
+  lines += (lines.empty() ? "" : "\n") + line;
+  while (end_of_output(lines).size() < lines.size() && lines.size() > line.size())
+    lines.erase(0, lines.find('\n') + 1);
+  failures = {};
+  lines.copy(failures.text.data(), failures.text.size() - 1);
+}
+
+class Dispatcher {
+ public:
+  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, FailureLines& failures)
+      : batch_(batch), context_(reopen_context(context)), signals_(signals), failures_(failures) {}
+
+  ExitResult run() {
+    follow_schedule();
+    // Other calls may have done the rest while our last items ran.
+    if (signal_ == 0 && !error_) {
+      schedule_.recount();
+      follow_schedule();
+    }
+    progress_.finish(schedule_.counts());
+    return conclude();
+  }
+
+ private:
+  using Step = Schedule::Step;
+
+  void follow_schedule() {
+    for (;;) {
+      take_signals();
+      const Step step = schedule_.next_step(BootClock::now());
+      if (step.kind == Step::Kind::finish) return;
+      // A step that a signal has interrupted comes again, unless the signal ends the call.
+      if (const Status done = perform(step); !done && !is_raised(interrupt_)) on_error(done.error());
+    }
+  }
+
+  Status perform(const Step& step) {
+    if (step.kind == Step::Kind::read_marks) {
+      keep_connection();
+      KLOCK_TRY(marked, read_marks(batch_, context_, schedule_.items_to_read(), interrupt_));
+      schedule_.on_marks(marked);
+    } else if (step.kind == Step::Kind::inspect) {
+      return inspect();
+    } else if (step.kind == Step::Kind::start) {
+      // A new worker has missed the signals from before its fork, so it gets its item only in the next step.
+      if (!workers_.has_idle()) return workers_.add();
+      workers_.start(schedule_.start());
+    } else if (step.kind == Step::Kind::next_pass) {
+      schedule_.next_pass(BootClock::now());
+    } else {
+      wait(step.until);
+    }
+    return {};
+  }
+
+  // The workers get the other signals themselves, and pass them on.
+  void take_signals() {
+    while (const auto signal = signals_.take()) {
+      const int number = static_cast<int>(signal->ssi_signo);
+      if (number == k_stop_runs_signal)
+        workers_.stop();
+      else if (!asks_to_end(number))
+        continue;
+      if (signal_ == 0) signal_ = number;
+      schedule_.halt();
+    }
+  }
+
+  void keep_connection() {
+    if (!connection_) connection_.emplace(*context_.store);
+    idle_at_ = BootClock::now() + k_batch_idle_time;
+  }
+
+  Status inspect() {
+    keep_connection();
+    KLOCK_TRY(found, inspect_items(batch_, context_, schedule_.items_to_inspect(), interrupt_));
+    for (std::size_t i = 0; i < found.states.size(); ++i) {
+      // A run joins the hold of its caller.
+      if (found.states[i] == ItemState::running && is_among(found.locks[i].holders, callers_))
+        found.states[i] = ItemState::pending;
+      if (found.states[i] == ItemState::running && schedule_.waits_for_others())
+        check_overdue(found.locks[i]);
+    }
+    schedule_.on_states(found.states, found.is_shared, BootClock::now());
+    if (found.pause) {
+      pause_ = found.pause;
+      schedule_.halt();
+    }
+    const bool has_work = std::ranges::count(found.states, ItemState::pending) > 0;
+    if (!has_work) on_store_works();
+    idle_inspections_ = !has_work && schedule_.waits_for_others() ? idle_inspections_ + 1 : 0;
+    if (idle_inspections_ > k_eager_inspections)
+      schedule_.put_off_next_pass(connection_->rest(store_deadline(settings_), interrupt_));
+    else
+      connection_->keep_to_budget(store_deadline(settings_), interrupt_);
+    return {};
+  }
+
+  void check_overdue(const LockState& lock) {
+    if (settings_.overdue.value > Duration::zero() && !overdue_.found() &&
+        overdue_.check(context_, lock, Mode::exclusive))
+      schedule_.end_with_this_pass();
+  }
+
+  void wait(Instant until) {
+    if (BootClock::now() >= idle_at_) connection_.reset();
+    if (connection_) until = std::min(until, idle_at_);
+    if (schedule_.has_read_marks()) until = std::min(until, progress_.update(schedule_.counts()));
+    workers_.wait(until, {[this] { schedule_.on_attempted(); },
+                          [this](std::string_view item, const ItemResult& result) { on_end(item, result); }});
+  }
+
+  void on_end(std::string_view item, const ItemResult& result) {
+    schedule_.on_end(item, result.end, BootClock::now());
+    if (result.error)
+      on_error(*result.error);
+    else if (result.end != ItemEnd::untried)
+      on_store_works();
+    if (!result.message.empty()) add_failure_line(failures_, "klock: " + result.message);
+  }
+
+  void on_error(const Error& error) {
+    connection_.reset();
+    const Instant now = BootClock::now();
+    const Instant since = away_since_.value_or(now);
+    const WaitPolicy policy = wait_policy(settings_, since);
+    // A call that waits for others' items outlasts a short outage, as any waiter does.
+    const bool waits =
+        policy.waits_for_store || (!schedule_.is_first_pass() && now < since + policy.reconnect);
+    if (!waits || !is_transient(error.kind) || now >= policy.limit) {
+      if (!error_) error_ = error;
+      return schedule_.halt();
+    }
+    schedule_.put_off_requests(std::min(now + outage_pauses_.next(), policy.limit));
+    if (!std::exchange(away_since_, since) && policy.waits_for_store) tell(error.what, "waiting for it");
+  }
+
+  void on_store_works() {
+    outage_pauses_.restart();
+    if (std::exchange(away_since_, std::nullopt) && settings_.if_unavailable.value == IfUnavailable::wait)
+      tell("the store is back", {});
+  }
+
+  void tell(const std::string& what, const std::string& hint) const {
+    ProgressLine::erase(context_.say);
+    context_.say.tell(about(batch_.request.name, what, context_.store->describe(), hint));
+  }
+
+  ExitResult conclude() const {
+    if (signal_ != 0) return interruption(signal_);
+    if (error_)
+      return {report_failure(context_.say, batch_.request.name, context_.store->describe(), *error_)};
+    const ItemCounts counts = schedule_.counts();
+    if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
+    if (counts.left > 0 && (settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose()))
+      tell(std::to_string(counts.left) + (counts.left == 1 ? " item is left: " : " items are left: ") +
+               (pause_ ? describe_pause(*pause_) : "busy or paused"),
+           pause_ ? "after 'klock resume', start klock each again" : "--dry-run shows which");
+    return {counts.failed > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
+  }
+
+  const Batch& batch_;
+  const Context context_;
+  const Settings& settings_ = context_.settings;
+  SignalReader& signals_;
+  FailureLines& failures_;
+  const Interrupt interrupt_{signals_.fd()};
+  const std::vector<Token> callers_ = ancestor_tokens();
+  Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value};
+  Workers workers_{batch_, context_, signals_};
+  ProgressLine progress_{context_.say, batch_.request.name};
+
+  std::optional<KeptConnection> connection_;
+  Instant idle_at_{};
+  int idle_inspections_ = 0;
+  std::optional<Instant> away_since_;
+  Backoff outage_pauses_{Milliseconds(50), Milliseconds(1000)};
+
+  // Why the call ends early, in the order of precedence.
+  int signal_ = 0;
+  std::optional<Error> error_;
+  Overdue overdue_;
+  std::optional<Pause> pause_;
+};
+
+}  // namespace
+
+int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
+                   FailureLines& failures) {
+  set_command_line("klock-dispatcher");
+  auto reader = signals.reopen();
+  if (!reader) return report_failure(context.say, batch.request.name, {}, reader.error());
+  const ExitResult end = Dispatcher(batch, context, *reader, failures).run();
+  if (end.die_of != 0) die_of(end.die_of);
+  return end.status;
+}
+
+}  // namespace klock

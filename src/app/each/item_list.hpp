@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+// Reads the list of `klock each`, and splits it into items.
+#pragma once
+
+#include "util/result.hpp"
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+inline constexpr std::size_t k_longest_item = 4096;  // bytes
+inline constexpr std::size_t k_most_list_items = 1'000'000;
+inline constexpr std::size_t k_largest_list = std::size_t{256} << 20;  // bytes
+
+using Items = std::vector<std::string_view>;
+
+// Blocks until the end of `fd`, without a deadline. Errors: bad_input; usage for a terminal.
+Result<std::string> read_list(int fd);
+
+// The distinct, non-empty items of `text` in their order, as views into it. With `null` an item ends with
+// NUL. Otherwise it is a line, less a byte order mark before it and carriage returns after it. Pure. Errors:
+// bad_input.
+Result<Items> split_list(std::string_view text, bool null);
+
+}  // namespace klock

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+// The locks of the items of `klock each`. Their names are a stored format: if a name changed, its item would
+// be done again. "The names of items" in klock-syntax(7) defines them. All functions are pure.
+#pragma once
+
+#include "lease/name.hpp"
+
+namespace klock {
+
+class ItemNames {
+ public:
+  // Errors: usage, if `name` is no valid name or leaves no room for items.
+  static Result<ItemNames> make(const std::string& prefix, const std::string& name);
+
+  const LockName& batch() const { return batch_; }  // the lock NAME
+  // `item` may have any bytes. Different items get different locks, which make_lock_name() leaves unchanged.
+  LockName lock_of(std::string_view item) const;
+
+ private:
+  ItemNames(std::string prefix, LockName batch) : prefix_(std::move(prefix)), batch_(std::move(batch)) {}
+  std::string with_digest(std::string_view item) const;
+
+  std::string prefix_;
+  LockName batch_;
+};
+
+}  // namespace klock

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+// One item of `klock each`, as a run of its lock with -n and --once. For a worker's main thread.
+#pragma once
+
+#include "app/each/batch.hpp"
+#include "supervise/signals.hpp"
+
+namespace klock {
+
+struct ItemResult {
+  ItemEnd end = ItemEnd::untried;
+  std::string message = {};         // about a failed item; it has been printed
+  std::optional<Error> error = {};  // concerns the whole call, and has not been printed
+};
+
+// Blocks until the item's processes have ended and its lock is released, and leaves no thread behind. Calls
+// `on_acquired` before the command starts. The guard keeps `kept_fd` open until it ends.
+ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
+                    std::string_view item, int kept_fd, const std::function<void()>& on_acquired);
+
+// Prints the one line about a failed item.
+ItemResult report_failed_item(const Batch& batch, const Context& context, std::string_view item,
+                              const std::string& why, const std::string& hint);
+
+}  // namespace klock

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+// Decides what a call of `klock each` does next. A Schedule reads no clock and no store: the dispatcher
+// performs each step, and reports the result.
+#pragma once
+
+#include "app/each/item_list.hpp"
+#include "util/backoff.hpp"
+
+#include <deque>
+#include <optional>
+
+namespace klock {
+
+// How many items one request to the store is about at most.
+inline constexpr std::size_t k_items_per_request = 1000;
+
+enum class ItemState { pending, running, paused, done };
+
+// How the turn of an item has ended. `skipped`: another call has done it. `untried`: a signal or an error
+// came before the command.
+enum class ItemEnd : char { done, failed, skipped, busy, paused, untried };
+
+struct ItemCounts {
+  std::size_t done = 0;     // by any call
+  std::size_t running = 0;  // in this call
+  std::size_t failed = 0;
+  std::size_t left = 0;
+};
+
+// The marks of all items are read first. The items without a mark then go through passes. A pass inspects a
+// few items at a time, starts those that are pending, and leaves those that others run to the next pass.
+class Schedule {
+ public:
+  struct Step {
+    enum class Kind { read_marks, inspect, start, next_pass, wait, finish } kind;
+    Instant until = k_never;  // a wait also ends with any news from a worker
+  };
+
+  // `patience` is the limit of the wait for others' items, from the end of our own; nullopt: none.
+  Schedule(const Items& items, std::size_t parallel, std::optional<Duration> patience);
+
+  Step next_step(Instant now) const;
+  ItemCounts counts() const;
+  bool has_read_marks() const { return unread_.empty(); }
+  bool is_first_pass() const { return is_first_pass_; }
+  bool waits_for_others() const { return !is_first_pass_ && running_ == 0; }
+
+  // The steps. A result has one element for each item that was asked for.
+  Items items_to_read() const;
+  void on_marks(const std::vector<bool>& marked);
+  Items items_to_inspect() const;
+  // `is_shared` says that other calls may be at work, so that the answer is soon out of date.
+  void on_states(const std::vector<ItemState>& states, bool is_shared, Instant now);
+  std::string_view start();
+  void next_pass(Instant now);
+
+  // Each start() is followed by both calls, in this order.
+  void on_attempted() { --attempting_; }
+  void on_end(std::string_view item, ItemEnd end, Instant now);
+
+  void put_off_requests(Instant until);
+  void put_off_next_pass(Instant until) { next_pass_ = std::max(next_pass_, until); }
+  void end_with_this_pass() { is_last_pass_ = true; }
+  // Nothing further starts; `finish` comes when the running items have ended.
+  void halt();
+  // After `finish`: reads the marks of the items that are left once more, and starts nothing.
+  void recount();
+
+ private:
+  void note_end_of_own_items(Instant now);
+
+  const std::size_t total_;
+  const std::size_t parallel_;
+  const std::optional<Duration> patience_;
+  std::deque<std::string_view> unread_;
+  std::deque<std::string_view> queue_;  // the rest of this pass
+  Items passed_over_;
+  std::size_t done_ = 0, failed_ = 0, running_ = 0;
+  std::size_t attempting_ = 0;  // so many of the running items are still asking for their locks
+  std::size_t pending_ = 0;     // so many at the front of `queue_` were found pending
+  Instant pending_until_{};     // after this time they are inspected again
+  std::size_t window_;          // how many items the next inspection covers
+  Instant next_request_{};
+  Instant next_pass_{};
+  Instant limit_ = k_never;
+  Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
+  bool is_shared_ = false;
+  bool is_first_pass_ = true;
+  bool is_last_pass_ = false;
+  bool is_halted_ = false;
+};
+
+}  // namespace klock

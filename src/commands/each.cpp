@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: MIT
+// `klock each`: a shared run of NAME whose command is the dispatcher of the items (app/each).
+#include "app/each/dispatcher.hpp"
+#include "app/run/run.hpp"
+#include "commands/commands.hpp"
+#include "util/exit_status.hpp"
+#include "util/threads/shared_memory.hpp"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_item_marker_life = std::chrono::days(3653);
+
+// What the options say about the command is for the items, each of which has a guard of its own.
+void plan_call(Plan& plan) {
+  plan.missing.reset();
+  plan.claims.front().job->is_reader = false;
+  plan.job.max_hold = {};
+  plan.job.tree = plan.job.bound_forwarded = false;
+  plan.job.stop_signal = SIGTERM;
+}
+
+Status call_steps(Run& run, Batch& batch) {
+  KLOCK_TRY(failures, map_shared<FailureLines>());
+  KLOCK_TRY(can_start, plan_run(run, plan_call));
+  if (!can_start) return {};
+  batch.output_fd = run.output.fd();
+  // The dispatcher is forked from the guard, and must not be taken for one.
+  std::array<char, 16> process_name{};
+  prctl(PR_GET_NAME, process_name.data());
+  run.plan.job.function = [&] {
+    prctl(PR_SET_NAME, process_name.data());
+    return dispatch_items(batch, run.context(), run.signals, *failures);
+  };
+
+  KLOCK_TRY(acquired, acquire_locks(run));
+  if (!acquired) return {};
+  KLOCK_TRY(work, supervise_work(run));
+  if (run.request.output) work.output = failures->text.data();
+
+  // A call that leaves items to others has no result.
+  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0);
+  if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
+  release_locks(run, work);
+  report_work(run, work);
+  if (run.outcome.report.exit_status == k_exit_busy)
+    run.outcome.settle("busy", run.settings.conflict_exit_code.value);
+  return {};
+}
+
+Result<ExitResult> perform_call(const EachRequest& request, const Context& context) {
+  if (const Capabilities& store = context.store->capabilities(); store.no_shared)
+    return failure(ErrorKind::usage,
+                   std::string("each needs a shared lock, which does not go with ") + store.name + ": " +
+                       store.no_shared,
+                   "use postgres://, redis:// or redis-sentinel:// for that");
+  KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name));
+  // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
+  KLOCK_TRY(list, read_list(STDIN_FILENO));
+  KLOCK_TRY(items, split_list(list, request.null));
+  Batch batch{request, std::move(names), std::move(items)};
+  if (request.dry_run) {
+    KLOCK_CHECK(print_item_states(batch, context));
+    return ExitResult{k_exit_ok};
+  }
+  if (const Fd null(open("/dev/null", O_RDONLY | O_CLOEXEC)); !null || dup2(null.get(), STDIN_FILENO) < 0)
+    return system_failure("cannot open /dev/null", errno);
+  KLOCK_TRY(signals, SignalReader::open());
+  const RunOutcome outcome =
+      perform_run(request, context, signals, [&](Run& run) { return call_steps(run, batch); });
+  return ExitResult{outcome.report.exit_status, outcome.die_of};
+}
+
+}  // namespace
+
+int each(const EachRequest& request) {
+  auto context = open_context(request.flags, "each");
+  if (!context) return report_failure(request.flags, request.name, context.error());
+  Settings& settings = context->settings;
+  if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_item_marker_life;
+  // Only the store knows which items are done.
+  if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
+  const auto end = perform_call(request, *context);
+  if (!end) return report_failure(context->say, request.name, context->store->describe(), end.error());
+  context->settings_list.show();
+  if (end->die_of != 0) die_of(end->die_of);
+  return end->status;
+}
+
+}  // namespace klock

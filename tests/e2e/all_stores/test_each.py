@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: MIT
+"""`klock each`: the list, the marks, sharing, and what is recorded."""
+import json
+import pathlib
+
+import pytest
+from support import each, every_kind, shells
+from support.each import GATED, await_output, states
+from support.every_kind import on
+from support.proc import holds_for, wait_until
+from support.records import jobs, pause, story
+from support.runner import let_go
+
+sites, anywhere = every_kind.sites, every_kind.anywhere
+everywhere = on("local", "redis", "postgres", "sentinel", "cluster")
+DAY_MS = 86_400_000
+
+
+def days_of_mark(klock, item, key="done"):
+    return round(json.loads(klock.run("once", "show", "--json", f"n:{item}", key).out)["expires_in_ms"] / DAY_MS)
+
+
+@on("local", "redis", "postgres", "sentinel", "cluster", "default")
+def test_a_second_call_does_only_what_is_left_and_logs_nothing_for_the_rest(anywhere):
+    first = each.run(anywhere, "cab", "echo")
+    assert (first.status, first.out, first.err) == (0, "c\na\nb\n", "")
+    second = each.run(anywhere, "abcd", "echo")
+    assert (second.status, second.out, second.err) == (0, "d\n", "")
+    assert len(anywhere.run("log", "n:*").out.splitlines()) == 8
+    assert list(jobs(anywhere)) == ["n"] and story(anywhere) == ["ok", "exit 0", "exit 0"]
+
+
+@everywhere
+def test_items_of_any_bytes_reach_the_command_and_have_marks_of_their_own(anywhere):
+    items = [b"Orders March.csv", b"Orders%20March.csv", b"a\nb\r", b"\xff\x1b[0m", b"'; DROP TABLE x; --", b"$(false) {} \\ $1", b"-n",
+             "caf\u00e9".encode(), "cafe\u0301".encode(), b"a", b"./a", b"x" * 4095 + b"1", b"x" * 4095 + b"2"]
+    text = b"\0".join(items) + b"\0"
+    done = each.run(anywhere, text, "-0", "--", "sh", "-c", 'test "$1" = "$KLOCK_ITEM" && printf "%s\\0" "$1"', "sh")
+    assert (done.status, done.out.encode(errors="surrogateescape"), done.err) == (0, text, "")
+    assert states(anywhere, text, "-0") == ["done"] * len(items)
+    shown = each.run(anywhere, text, "-0", "--dry-run").out
+    assert shown.count("\n") == len(items) and "\x1b" not in shown
+
+
+@everywhere
+def test_three_calls_share_a_list_and_do_each_item_once(anywhere):
+    calls = [each.start(anywhere, range(90), "-P2", "echo") for _ in range(3)]
+    assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 3
+    assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(90))
+    assert len(anywhere.run("log", "n:*").out.splitlines()) == 2 * 90
+
+
+@everywhere
+def test_a_failed_item_gets_one_line_and_no_mark_and_the_others_go_on(anywhere):
+    done = each.run(anywhere, [0, 3, 75], "--output", "log", "-c", "echo secret; exit $KLOCK_ITEM")
+    assert (done.status, done.out) == (123, "")
+    assert [line.split(" (")[0] for line in done.err.splitlines()] == [f"klock: n: '{n}' has failed: exit {n}" for n in (3, 75)]
+    assert pathlib.Path(anywhere.directory, "log").read_text() == "secret\n" * 3
+    assert story(anywhere) == ["failed", "exit 123"] and jobs(anywhere)["n"]["runs"][0]["output"] == done.err.strip()
+    assert each.run(anywhere, [0, 3, 75], "echo").out == "3\n75\n"
+
+
+@everywhere
+def test_a_busy_item_is_passed_over_awaited_and_done_if_its_holder_fails(anywhere):
+    holder = anywhere.hold("n:a")
+    other = await_output(each.start(anywhere, "b", "-c", GATED), "b")
+    call = await_output(each.start(anywhere, "abc", "echo"), "c")
+    assert len(anywhere.state("n")["holders"]) == 2 and states(anywhere, "abd") == ["running", "running", "pending"]
+    let_go(holder)
+    await_output(call, "ca")
+    assert holds_for(lambda: call.status is None, 0.2)
+    anywhere.let("b")
+    assert (other.wait(), call.wait(), call.out, call.err) == (0, 0, "c\na\n", "")
+
+
+@everywhere
+def test_a_call_that_leaves_items_to_others_gives_75_and_has_no_result(anywhere):
+    anywhere.hold("n:a")
+    for words in ["-n"], ["-w", "0.1"]:
+        done = each.run(anywhere, "ab", *words, "--expect", "1h", "true")
+        assert done.status == 75 and "1 item is left" in done.err
+    done = each.run(anywhere, "ab", "-n", "-E", "0", "true")
+    assert (done.status, done.err) == (0, "") and story(anywhere) == ["new"]
+    assert each.run(anywhere, "ac", "-n", "-E", "0", "false").status == 123
+    done = each.run(anywhere, "ac", "--overdue", "0.1", "echo")
+    assert (done.status, done.out) == (76, "c\n") and "n:a: overdue" in done.err
+
+
+@everywhere
+def test_an_exclusive_holder_of_the_name_keeps_all_items_from_starting(anywhere):
+    holder = anywhere.hold("n")
+    assert [each.run(anywhere, "a", *words, "true").status for words in (["-n"], ["--overdue", "1ms"])] == [75, 76]
+    call = each.start(anywhere, "a", "echo")
+    wait_until(lambda: anywhere.waiters("n"), what="it waits")
+    let_go(holder)
+    assert (call.wait(), call.out) == (0, "a\n")
+
+
+@everywhere
+def test_a_pause_lets_running_items_finish_and_starts_no_further_one(anywhere):
+    call = await_output(each.start(anywhere, "abc", "-P2", "-c", GATED), "ab")
+    pause(anywhere)
+    assert holds_for(lambda: call.status is None, 1)
+    for item in "abc":
+        anywhere.let(item)
+    assert call.wait() == 75 and "wrong prices" in call.err
+    assert states(anywhere, "abc") == ["done", "done", "pending"] and story(anywhere) == ["paused"]
+
+
+@everywhere
+def test_marks_last_ten_years_and_those_of_a_round_thirty_days(anywhere):
+    for words in [], ["--once", "k"], ["--once", "l", "--once-ttl", "2d"]:
+        assert each.run(anywhere, "a", *words, "echo").out == "a\n"
+    assert [days_of_mark(anywhere, "a", key) for key in ("done", "k", "l")] == [3653, 30, 2]
+    assert each.run(anywhere, "b", "--once-ttl", "1ms", "true").status == 0
+    wait_until(lambda: states(anywhere, "b") == ["pending"], what="the mark has expired")
+    assert anywhere.run("once", "clear", "n:a", "done").status == 0 and each.run(anywhere, "a", "echo").out == "a\n"
+
+
+@everywhere
+def test_a_dry_run_lists_each_item_in_order_and_changes_nothing(anywhere):
+    assert each.run(anywhere, ["a b"], "--dry-run").out == "pending\ta b\n" and not jobs(anywhere)
+    assert each.run(anywhere, [999, 1000], "true").status == 0
+    log = anywhere.run("log").out
+    assert states(anywhere, range(1002), "false") == ["pending"] * 999 + ["done"] * 2 + ["pending"]
+    assert json.loads(each.run(anywhere, ["a b"], "--dry-run", "--json").out) == [{"item": "a b", "name": "n:a%20b", "state": "pending"}]
+    assert states(anywhere, []) == [] and anywhere.run("log").out == log
+
+
+@everywhere
+def test_an_empty_list_is_a_success_also_in_a_job_with_an_expectation(anywhere):
+    assert each.run(anywhere, "a", "--expect", "1h", "false").status == 123
+    assert each.run(anywhere, [], "false").status == 0 and story(anywhere) == ["ok", "exit 123", "exit 0"]
+
+
+@everywhere
+def test_nested_runs_join_the_holds_of_the_call_and_the_item(anywhere):
+    done = shells.run(anywhere, "seq 2 | klock run --also n:1 n klock each n -- klock run -n -s n klock run -n n:{} echo {}", timeout=40)
+    assert (done.status, done.out, done.err) == (0, "1\n2\n", "") and states(anywhere, "12") == ["done"] * 2
+
+
+@on("redlock", "plain")
+def test_a_store_without_shared_locks_refuses_as_for_a_reader(anywhere):
+    done = each.run(anywhere, "a", "echo")
+    assert done.status == anywhere.run("run", "-s", "n", "true").status != 0 and done.out == ""
+
+
+def test_of_many_failures_the_last_whole_lines_are_stored(on_local):
+    done = each.run(on_local, [f"{number:0100}" for number in range(12)], "--output", "log", "false")
+    stored = jobs(on_local)["n"]["runs"][0]["output"].splitlines()
+    assert 1 < len(stored) < 10 and stored == done.err.splitlines()[-len(stored):]
+
+
+def test_a_batch_removes_the_files_of_expired_marks(on_local, local_directory):
+    assert each.run(on_local, "a", "--once-ttl", "1ms", "true").status == 0
+    rounds = iter(range(1000))
+
+    def is_removed():
+        assert each.run(on_local, range(20), "--once", str(next(rounds)), "--once-ttl", "1ms", "true").status == 0
+        return not list(local_directory.glob("klock:n:a*.once"))
+
+    assert list(local_directory.glob("klock:n:a*.once"))
+    wait_until(is_removed, timeout=60, what="an item has cleaned up")
+
+
+def test_a_paused_item_is_left_and_the_others_are_done(on_local):
+    pause(on_local, "n:a")
+    done = each.run(on_local, "ab", "echo")
+    assert (done.status, done.out) == (75, "b\n")
+
+
+def test_the_item_replaces_braces_in_arguments_but_not_in_a_shell_string(on_local):
+    assert each.run(on_local, ["x{}"], "echo", "{}.{}", "y").out == "x{}.x{} y\n"
+    assert each.run(on_local, "a", "-c", "echo {} $# $KLOCK_NAME; readlink /proc/self/fd/0").out == "{} 0 n:a\n/dev/null\n"
+
+
+def test_an_item_that_cannot_be_started_has_failed(on_local):
+    done = each.run(on_local, ["./missing", "true"], "{}")
+    assert done.status == 123 and done.err.count("\n") == 1 and "cannot run ./missing" in done.err
+    assert states(on_local, ["./missing", "true"]) == ["pending", "done"]
+    assert each.run(on_local, "a", "--output", "missing/log", "true").status == 73
+
+
+def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
+    (tmp_path / "toml").write_text('once-ttl = "1d"\nmin-hold = "1h"\nskip-exit-code = 9\noutcome-file = "outcome"\n')
+    assert each.run(on_local, "a", "--config", tmp_path / "toml", "true").status == 0
+    assert days_of_mark(on_local, "a") == 3653 and on_local.run("list", "--names").out == ""
+    assert not pathlib.Path(on_local.directory, "outcome").exists()
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("line, status, cause", [
+    ("printf 'a\\nb\\0' | klock each n echo", 65, "NUL"), ("printf 'a\\n%4097s' | klock each n echo", 65, "line 2"),
+    ("klock each -0 n echo </dev/zero", 65, "256 MiB"), ("klock each n echo <.", 65, "directory"), ("klock each n echo <&-", 65, "cannot read"),
+    ("klock each -P 0 n echo", 64, "1 to 256"), ("klock each -P 257 n echo", 64, "1 to 256"), ("klock each n", 64, "klock each NAME COMMAND"),
+    ("klock each $(printf %0121d) echo", 64, "120 bytes"), ("klock each --key k n echo", 64, "--key")])
+def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
+    done = shells.run(on_local, line)
+    assert (done.status, done.out) == (status, "") and cause in done.err and on_local.run("log").out == ""

@@ -1,0 +1,179 @@
+# SPDX-License-Identifier: MIT
+"""`klock each` under signals, stops, deaths and outages, and on a terminal."""
+import contextlib
+import os
+import signal
+
+import pytest
+from support import each, every_kind, shells
+from support.each import GATED, await_output, states
+from support.every_kind import on
+from support.proc import children, close_terminal, descendants, guard_of, holds_for, process, wait_until
+from support.records import pause, story
+from support.rights import KEYS, rights
+from support.runner import SHORT_LEASE, let_go
+from support.screens import ScreenTerminal
+from support.servers import PausingProxy
+
+sites, anywhere = every_kind.sites, every_kind.anywhere
+three_kinds = on("local", "redis", "postgres")
+# A shell would report the signal that ends its sleep.
+GRACEFUL = "exec 2>/dev/null; for s in TERM INT HUP USR2; do trap \"echo $s; exit 0\" $s; done; " + GATED
+STUBBORN = "trap '' TERM; " + GATED
+
+
+def worker_of(klock, item):
+    return klock.state(f"n:{item}")["holders"][0]["pid"]
+
+
+def is_idle(klock):
+    return klock.run("list", "--names").out == ""
+
+
+@three_kinds
+@pytest.mark.parametrize("name", ["TERM", "INT", "HUP"])
+def test_an_ending_signal_reaches_the_items_which_get_no_mark_despite_status_0(anywhere, name):
+    call = await_output(each.start(anywhere, "abc", "-P2", "-c", GRACEFUL), "ab")
+    call.send(signal.Signals["SIG" + name])
+    assert call.wait() == 128 + signal.Signals["SIG" + name] and call.out.split()[2:] == [name] * 2
+    assert states(anywhere, "abc") == ["pending"] * 3 and is_idle(anywhere) and story(anywhere)[0] == "failed"
+
+
+def test_another_signal_reaches_the_item_and_the_batch_goes_on(on_local):
+    call = await_output(each.start(on_local, "a.", "-c", GRACEFUL), "a")
+    call.send(signal.SIGUSR2)
+    assert (call.wait(), call.out.split()) == (0, ["a", "USR2", "."])
+
+
+@three_kinds
+def test_a_forced_release_of_the_name_stops_the_items_with_their_own_signal(anywhere):
+    call = await_output(each.start(anywhere, "abc", "-P2", "--signal", "USR2", "-c", GRACEFUL), "ab")
+    assert anywhere.run("force-release", "--yes", "n").status == 0 and is_idle(anywhere)
+    assert (call.wait(), call.out.split()[2:]) == (79, ["USR2"] * 2) and states(anywhere, "abc") == ["pending"] * 3
+
+
+@three_kinds
+def test_a_forced_release_of_an_item_fails_that_item_alone(anywhere):
+    call = await_output(each.start(anywhere, "a.", "-c", GRACEFUL), "a")
+    assert anywhere.run("force-release", "--yes", "n:a").status == 0
+    assert call.wait() == 123 and call.err.count("\n") == 1 and states(anywhere, "a.") == ["pending", "done"]
+
+
+def test_max_hold_limits_each_item_and_not_the_call(on_local):
+    done = each.run(on_local, "abc", "--max-hold", "0.1", "-k", "0.1", "-c", STUBBORN)
+    assert done.status == 123 and done.err.count("\n") == done.err.count("--max-hold") == 3
+
+
+def test_with_tree_an_item_lasts_until_its_daemon_has_ended(on_local):
+    call = await_output(each.start(on_local, "a.", "--tree", "-c", f"setsid -f sh -c '{GATED}'"), "a")
+    assert holds_for(lambda: states(on_local, "a.") == ["running", "pending"], 0.2)
+    on_local.let("a")
+    assert call.wait() == 0
+
+
+@three_kinds
+@pytest.mark.parametrize("victim, status", [("klock", 137), ("guard", 71), ("dispatcher", 137), ("worker", 123)])
+def test_after_the_death_of_a_process_the_name_is_held_until_the_item_has_stopped(anywhere, victim, status):
+    call = await_output(each.start(anywhere, "a", "-k", "0.3", "-c", STUBBORN), "a")
+    worker = worker_of(anywhere, "a")
+    following = anywhere.next_holder_sees(children(guard_of(worker))[0].pid)
+    os.kill({"klock": call.pid, "guard": guard_of(call.pid), "dispatcher": call.command, "worker": worker}[victim], signal.SIGKILL)
+    assert (call.wait(), following.wait(), following.out) == (status, 0, "") and states(anywhere, "a") != ["done"]
+
+
+@pytest.mark.deep
+@three_kinds
+def test_the_item_of_a_dead_host_is_taken_over(anywhere):
+    dead = await_output(each.start(anywhere, "ab", *SHORT_LEASE, "-c", GATED), "a")
+    call = await_output(each.start(anywhere, "ab", "echo"), "b")
+    pids = [dead.pid, *(one.pid for one in descendants(dead.pid))]
+    for number in signal.SIGSTOP, signal.SIGKILL:
+        for pid in pids if number == signal.SIGSTOP else reversed(pids):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+    assert (call.wait(20), call.out, call.err) == (0, "b\na\n", "")
+
+
+@pytest.mark.deep
+@on("redis", "postgres")
+def test_the_items_of_a_frozen_call_stop_before_the_name_passes_on(anywhere):
+    call = await_output(each.start(anywhere, "ab", *SHORT_LEASE, "-c", STUBBORN), "a")
+    following = anywhere.next_holder_sees(children(guard_of(worker_of(anywhere, "a")))[0].pid)
+    call.send(signal.SIGSTOP)
+    assert (following.wait(), following.out) == (0, "")
+    call.send(signal.SIGCONT)
+    assert (call.wait(), call.out) == (79, "a\n")
+
+
+def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgres, postgres):
+    with PausingProxy(postgres, b"marked AS") as proxy:
+        call = each.start(on_postgres, "ab", "echo", env={"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{proxy.port}")})
+        wait_until(proxy.holds.is_set, what="the release is on its way")
+        call.send(signal.SIGTERM)
+        assert holds_for(lambda: call.status is None, 0.5)
+        proxy.go_on.set()
+        assert (call.wait(), call.out, call.err) == (143, "a\n", "") and states(on_postgres, "ab") == ["done", "pending"]
+
+
+def test_a_mark_that_cannot_be_written_ends_the_call(on_local):
+    done = shells.run(on_local, "set -o pipefail; seq 3 | (ulimit -f 0; klock each n echo item) 2>&1 | cat")
+    assert done.status == 71 and "item 1" in done.out and "item 2" not in done.out and "not confirmed" in done.out
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("how", ["fail", "local", "run"])
+def test_without_the_store_no_item_runs(on_redis, redis, how):
+    redis.kill()
+    done = each.run(on_redis, "a", "--if-unavailable", how, "echo")
+    assert (done.status, done.out) == (69, "") and each.run(on_redis, "a", "--dry-run").status == 69
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("how, status, output", [("fail", 69, "a\n"), ("wait", 0, "a\nb\nc\n")])
+def test_an_outage_between_items_ends_the_call_unless_it_is_to_wait(make_klock, redis, how, status, output):
+    with PausingProxy(redis, b"{klock:n:b}:fence") as proxy:
+        call = each.start(make_klock(proxy.url), "abc", "--if-unavailable", how, "--store-timeout", "2", "echo")
+        wait_until(lambda: call.err, timeout=10, what="the outage is reported")
+        assert call.out == "a\n"
+        proxy.go_on.set()
+        assert (call.wait(30), "".join(sorted(call.out.splitlines(True)))) == (status, output)
+
+
+def test_a_redis_user_who_may_only_lock_shares_items_and_obeys_a_pause(on_redis, redis, make_klock):
+    redis.client().execute_command("ACL", "SETUSER", "u", "on", "nopass", *KEYS, *rights("lock"))
+    user = make_klock(redis.url.replace("//", "//u@"))
+    holders = [on_redis.hold("n:a"), on_redis.hold("n:b")]
+    call = await_output(each.start(user, "abc", "echo"), "c")
+    let_go(holders[0])
+    await_output(call, "ca")
+    pause(on_redis)
+    assert call.wait() == 75 and call.err.count("\n") == 1
+
+
+@three_kinds
+def test_a_worker_gathers_no_descriptors_or_threads(anywhere):
+    for item in range(40):
+        anywhere.let(str(item))
+    call = await_output(each.start(anywhere, [*range(40), "last"], "-c", GATED), [*map(str, range(40)), "last"])
+    (worker,) = children(call.command)
+    assert len(os.listdir(f"/proc/{worker.pid}/fd")) < 30 and len(os.listdir(f"/proc/{worker.pid}/task")) < 5
+    assert process(worker.pid).comm == process(call.pid).comm
+
+
+def test_a_terminal_shows_the_progress_and_ctrl_c_leaves_no_mark(on_local):
+    line = "klock each n true; echo status $?; exec klock each n -c \"$0\" <<<$'.\\na\\nb'"
+    terminal = ScreenTerminal(on_local, "bash", "-c", line, GRACEFUL, env=shells.environment(on_local))
+
+    def shows(text):
+        terminal.read()
+        return any(row.startswith(text) for row in terminal.screen.display)
+
+    try:
+        wait_until(lambda: shows("klock: n: 1 done, 1 running, 0 failed, 1 left, about ") and shows("a "), what="the progress")
+        assert shows("status 64")
+        terminal.tty.sendintr()
+        wait_until(lambda: shows("klock: n: 1 done, 0 running, 1 failed, 1 left") and not terminal.tty.isalive(), what="the end")
+        assert terminal.tty.signalstatus == signal.SIGINT and terminal.raw.count(b"INT\r\n") == 1
+    finally:
+        close_terminal(terminal.tty)
+    assert states(on_local, ".ab") == ["done", "pending", "pending"]

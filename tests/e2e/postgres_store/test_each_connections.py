@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: MIT
+"""The workers of `klock each` keep their connections from item to item, as far as the budget allows."""
+import pytest
+from support import each
+from support.each import GATED, await_output
+from support.proc import holds_for, wait_until
+from support.runner import let_go
+
+SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'"
+KEPT = SESSIONS + " AND now() - backend_start > '500ms'"
+
+
+@pytest.fixture
+def postgres(make_postgres):
+    return make_postgres({"log_connections": "on", "max_connections": 60})
+
+
+def test_many_items_need_few_logins_and_cause_no_error_in_the_server(on_postgres, postgres):
+    assert on_postgres.run("run", "first", "true").status == 0
+    before = len(postgres.log())
+    assert each.run(on_postgres, range(200), "-P2", "true").status == 0
+    log = postgres.log()[before:]
+    assert log.count("connection authorized") < 10 and "ERROR" not in log and "could not" not in log
+
+
+def test_more_workers_than_the_server_has_connections_keep_to_a_third(on_postgres, postgres):
+    items = [f"i{number}" for number in range(64)]
+    call = each.start(on_postgres, items, "-P64", "--ttl", "1h", "-c", 'echo "$KLOCK_ITEM"; exec sleep 1000')
+    await_output(call, items)
+    wait_until(lambda: holds_for(lambda: int(postgres.psql(KEPT)) <= 20, 1), what="few stay connected")
+    assert "FATAL" not in postgres.log().partition("user=app")[2] and call.err == ""
+
+
+def test_idle_workers_and_an_idle_dispatcher_give_their_connections_up(on_postgres, postgres):
+    await_output(each.start(on_postgres, ["a", ".", "..", "/"], "-P4", "-c", GATED), ["a", ".", "..", "/"])
+    wait_until(lambda: postgres.psql(SESSIONS) == "2", what="only the call and one item are connected")
+
+
+@pytest.mark.deep
+def test_a_worker_hears_of_a_stop_over_the_connection_of_its_earlier_item(on_postgres):
+    call = await_output(each.start(on_postgres, "ab", "--ttl", "1h", "-c", GATED), "a")
+    assert on_postgres.run("force-release", "--yes", "n:a").status == 0
+    await_output(call, "ab")
+    assert holds_for(lambda: call.status is None, 2)
+    assert on_postgres.run("force-release", "--yes", "n:b").status == 0 and call.wait() == 123
+
+
+@pytest.mark.deep
+def test_calls_that_wait_for_an_item_keep_to_the_budget_and_outlast_a_crash(on_postgres, postgres):
+    holder = on_postgres.hold("n:a", "--ttl", "1h")
+    calls = [each.start(on_postgres, "a", "--ttl", "1h", "echo") for _ in range(30)]
+    wait_until(lambda: len(on_postgres.state("n")["holders"]) == 30, timeout=20, what="all have begun")
+    wait_until(lambda: holds_for(lambda: int(postgres.psql(KEPT)) <= 20 + 1, 2), timeout=20, what="only holders stay connected")
+    postgres.crash()
+    postgres.start()
+    let_go(holder)
+    assert sorted((call.wait(30), call.out) for call in calls) == [(0, "")] * 29 + [(0, "a\n")]
+
+
+def test_behind_a_pooler_two_calls_do_each_item_once(on_pgbouncer):
+    calls = [each.start(on_pgbouncer, range(40), "-P2", "echo") for _ in range(2)]
+    assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 2
+    assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(40))

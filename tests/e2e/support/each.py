@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: MIT
+"""Calls of `klock each` for the batch n."""
+import json
+import tempfile
+
+from .proc import wait_until
+
+# Prints its item, and ends when a file of that name exists.
+GATED = 'echo "$KLOCK_ITEM"; until test -e "$KLOCK_ITEM"; do sleep 0.02; done'
+
+
+def start(klock, items, *words, **options):
+    """`items`: the bytes of the list, or its lines. In a string each letter is a line."""
+    with tempfile.TemporaryFile() as lines:
+        lines.write(items if isinstance(items, bytes) else "".join(f"{item}\n" for item in items).encode())
+        lines.seek(0)
+        return klock.start("each", "n", *words, stdin=lines, **options)
+
+
+def run(klock, items, *words, **options):
+    call = start(klock, items, *words, **options)
+    call.wait(60)
+    return call
+
+
+def await_output(call, words):
+    wait_until(lambda: sorted(call.out.split()) == sorted(words) or call.status is not None, timeout=20, what=f"the output {words}")
+    assert sorted(call.out.split()) == sorted(words), call.err
+    return call
+
+
+def states(klock, items, *words):
+    return [item["state"] for item in json.loads(run(klock, items, "--dry-run", "--json", *words).out)]

@@ -4,6 +4,7 @@ import bisect
 from collections import Counter
 from typing import NamedTuple
 
+import batches
 import newest
 import tolerances
 from tolerances import MSEC, PROMPT, stalled
@@ -29,6 +30,8 @@ class Verdict(NamedTuple):
 def check(journal, in_order=True):
     """`in_order`: whether waiters queue, and are served in the order of their arrival."""
     verdict = Verdict([], Counter())
+    if any(hold.list for hold in journal.holds.values()):
+        return check_batches(journal, verdict)
     ran = sorted((hold for hold in journal.holds.values() if hold.begin is not None), key=lambda hold: hold.begin)
     if journal.latency:
         check_outages(journal, verdict)
@@ -52,6 +55,15 @@ def check(journal, in_order=True):
         holds = [hold for hold in journal.holds.values() if (hold.name, hold.user) == queue]
         verdict.violations.extend(Violation(*found) for found in newest.violations(journal, holds))
     verdict.violations.sort(key=lambda violation: violation.ns)
+    return verdict
+
+
+def check_batches(journal, verdict):
+    runs = batches.runs_of_items(journal)
+    for holds in runs.values():
+        check_exclusion(journal, holds, verdict)
+        check_fences(journal, holds, verdict)
+    verdict.violations.extend(Violation(*found) for found in dict.fromkeys(batches.violations(journal, runs)))
     return verdict
 
 

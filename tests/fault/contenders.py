@@ -2,9 +2,11 @@
 """The contenders: threads that call `klock run`, or a script, again and again, and what of it runs right now."""
 import os
 import subprocess
+import tempfile
 import threading
 import time
 
+import batches
 import scripts
 from plan import CONTENDERS, HOSTS, NAMES
 from support.proc import descendants, memory_of, processes, status_field
@@ -39,6 +41,9 @@ class Snapshot:
 
     def named(self, comm):
         return [p for p in self._all if p.comm == comm]
+
+    def children(self, pid):
+        return self._children.get(pid, [])
 
     def guard(self, run):
         return next((p.pid for p in self._children.get(run.pid, []) if p.comm == "lock-guard"), None)
@@ -84,7 +89,7 @@ class Contenders:
 
     def _argv(self, who, step):
         klock, of_hold = [self._klock, *step.words(self._store.has_leases)], [self._journal, who, step.name, step.mode]
-        job = [self._job, "hold", *of_hold, str(step.hold_ms), step.kind]
+        job = [self._job, "item" if step.parallel else "hold", *of_hold, str(step.hold_ms), step.kind]
         if step.script:
             return scripts.argv(step.script, klock, job, [self._job, "linger", *of_hold, str(scripts.TRAP_MS)])
         return [*klock, "--", *job]
@@ -102,15 +107,20 @@ class Contenders:
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)
         if step.script:
             self._writer.note("script", who, *step.script)
-        for option in ("items", "newest"):
+        for option in ("items", "newest", "limit"):
             if getattr(step, option):
                 self._writer.note(option, who, getattr(step, option))
         if self._store.user(host):
             self._writer.note("user", who, self._store.user(host))
             argv = [*self._store.as_user(host), *argv]
-        with open(os.path.join(self._directory, "errors"), "ab") as errors:
+        items = batches.inbox() if step.parallel else []
+        if items:
+            self._writer.note("list", who, *items)
+        with open(os.path.join(self._directory, "errors"), "ab") as errors, tempfile.TemporaryFile("w+") as lines:
+            lines.write("\n".join(items))
+            lines.seek(0)
             # Away from a terminal, so that the command has a group of its own.
-            popen = subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors,
+            popen = subprocess.Popen(argv, env=env, stdin=lines if items else subprocess.DEVNULL, stdout=errors, stderr=errors,
                                      start_new_session=True)
         with self._lock:
             self._runs[number] = Run(who, step, popen, mark)
@@ -118,8 +128,15 @@ class Contenders:
         with self._lock:
             del self._runs[number]
         self._writer.note("exit", who, popen.returncode)
+        if items and popen.returncode != 0:
+            self._note_marks(step.name, items, env)
         if popen.returncode not in (0, 42, 75):
             time.sleep(0.02)  # it failed at once, and so will the next one
+
+    def _note_marks(self, name, items, env):
+        lines = subprocess.run([self._klock, "each", "--dry-run", "--store-timeout", "1", name], input="\n".join(items), env=env,
+                               capture_output=True, text=True, check=False).stdout.splitlines()
+        self._writer.note("marked", name, *(line.split()[1] for line in lines if line.startswith("done")))
 
     def stop(self, patience):
         """None of them begins anew. Those that still run after `patience` (s) are asked to end, and then killed; returns

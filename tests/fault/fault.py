@@ -3,7 +3,7 @@
 but the commands' own journal.
 
     fault.py --store local|users|direct|sentinel|cluster|redlock|distant|postgres|pgbouncer|standby
-             [--contenders runs|scripts|hurried|pools|newest] [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
+             [--contenders runs|scripts|hurried|pools|newest|batches] [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
              [--finds LAW] [--without FAULT...] [--keep]
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
@@ -12,7 +12,7 @@ programs are those of build/dev if not named; a static klock gets no steps of th
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
---one-of, and `newest` use --latest and --replace, which a Redlock refuses."""
+--one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`."""
 import argparse
 import json
 import os
@@ -29,6 +29,7 @@ BUILD = os.path.join(HERE, "../../build/dev")
 sys.path[:0] = [os.path.join(HERE, "../e2e"), os.path.join(HERE, "../support")]
 
 # pylint: disable=wrong-import-position
+import batches  # noqa: E402
 import faults  # noqa: E402
 import plan  # noqa: E402
 import scripts  # noqa: E402
@@ -51,7 +52,7 @@ STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel
 # Their steps, and the weights of the faults that befall their processes.
 CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_steps, scripts.WEIGHTS),
               "hurried": (plan.hurried_steps, faults.WEIGHTS), "pools": (plan.pool_steps, faults.WEIGHTS),
-              "newest": (plan.newest_steps, faults.WEIGHTS)}
+              "newest": (plan.newest_steps, faults.WEIGHTS), "batches": (plan.batch_steps, batches.WEIGHTS)}
 PATIENCE = 20  # seconds, for klocks to end by themselves
 LONGEST_SLEEP = 12  # seconds from the look of a waiter far back until its next look is overdue
 
@@ -142,8 +143,9 @@ class Test:
     def _clear_store(self):
         """Who takes each name once more clears away who has died."""
         found = []
+        items = {name for hold in self._reader.read().holds.values() for name in hold.list}
         for host in {self._store.user(host): host for host in range(plan.HOSTS)}.values():
-            for name in plan.ITEMS if self._options.contenders == "pools" else plan.NAMES:
+            for name in plan.ITEMS if self._options.contenders == "pools" else [*plan.NAMES, *sorted(items)]:
                 done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")
                 if done.wait(20) != 0:
                     found.append(self._violation("stuck", f"{name} can't be taken: {done.status} {done.err}"))
@@ -198,7 +200,7 @@ def main():
     parser.add_argument("--holds", type=int, default=300)
     parser.add_argument("--limit", type=float, default=3600)
     parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth", "outage", "item",
-                                            "stale", "dropped", "lingers"])
+                                            "stale", "dropped", "lingers", "repeated"])
     parser.add_argument("--without", nargs="+", default=[])
     parser.add_argument("--keep", action="store_true")
     options = parser.parse_args()

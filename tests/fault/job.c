@@ -6,6 +6,8 @@
 //     the record is written. It believes nothing that klock says but the fence and the item of --one-of. Ends with 42.
 //     plain: dies of SIGTERM; polite: ends by itself on it; stubborn: ignores it; family: the same, with a child that
 //     ignores it (the leader takes it along, unless it is killed itself).
+//   job item JOURNAL WHO NAME MODE MSEC KIND|failing ITEM
+//     the same as WHO/PID, for `klock each`, but ends with 0. Only complete work has an end. failing: ends with 1.
 //   job linger JOURNAL WHO NAME MODE MSEC
 //     signs of life alone: what the trap of a script does under the same hold.
 //   job pulse JOURNAL CPU
@@ -84,8 +86,7 @@ static int linger(char **words) {
   return 0;
 }
 
-static int hold(char **words) {
-  name_hold(words);
+static void work(char **words) {
   note("begin");
   const int64_t until = now() + atol(words[3]) * k_msec;
   const char *kind = words[4];
@@ -100,8 +101,24 @@ static int hold(char **words) {
   }
   live(until);
   if (child > 0) waitpid(child, NULL, 0);
+}
+
+static int hold(char **words) {
+  name_hold(words);
+  work(words);
   note("end");
   return 42;
+}
+
+static int item(char **words) {
+  static char own[64];
+  name_hold(words);
+  snprintf(own, sizeof own, "%s/%d", words[0], getpid());
+  who = own;
+  work(words);
+  if (strcmp(words[4], "failing") == 0) return 1;
+  if (!asked) note("end");
+  return 0;
 }
 
 static int pulse(const char *cpu) {
@@ -128,5 +145,6 @@ int main(int argc, char **argv) {
   if (journal < 0) return 99;
   if (strcmp(argv[1], "pulse") == 0) return pulse(argv[3]);
   if (strcmp(argv[1], "linger") == 0) return argc == 7 ? linger(argv + 3) : 64;
+  if (strcmp(argv[1], "item") == 0) return argc == 9 ? item(argv + 3) : 64;
   return argc == 8 ? hold(argv + 3) : 64;
 }

@@ -7,6 +7,9 @@
     script NS WHO SHELL FORM TRAP                   ... by a script, whose shell stands for klock in `exit`
     items NS WHO COUNT                              ... with --one-of: NAME is the pool until the command begins
     newest NS WHO latest|replace                    ... with that option
+    limit NS WHO OPTION                             ... under that option of prlimit(1)
+    list NS WHO ITEM...                             ... as `klock each`, whose commands are WHO/PID
+    marked NS NAME ITEM...                          a dry run has found these items done
     exit NS WHO STATUS                              it has ended
     fault NS NUMBER KIND TARGET                     TARGET: WHO, HOST or the server
     struck NS NUMBER                                what was to be killed is dead (of servers), or frozen (of waiters)
@@ -33,8 +36,9 @@ class Hold:
     def __init__(self, who):
         self.who, self.name, self.mode = who, "", ""
         self.ttl = self.kill_after = 0  # ns
-        self.user = self.script = self.newest = None
+        self.user = self.script = self.newest = self.limit = None
         self.items = ()  # the names of the locks of its pool
+        self.list = ()  # those of the items of its batch
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
 
@@ -63,6 +67,7 @@ class Journal:
         self.begun = self.ended = self._wall_ahead = 0
         self.latency = 0  # ns
         self.awake_waiters = None
+        self.marked = []  # (ns, the name of an item's lock)
 
     def feed(self, lines):
         for line in lines:
@@ -88,6 +93,16 @@ class Journal:
     def _items(self, _ns, who, words):
         hold = self._hold(who)
         hold.items = [f"{hold.name}:{item}" for item in range(int(words[0]))]
+
+    def _list(self, _ns, who, items):
+        hold = self._hold(who)
+        hold.list = [f"{hold.name}:{item}" for item in items]
+
+    def _marked(self, ns, name, items):
+        self.marked += [(ns, f"{name}:{item}") for item in items]
+
+    def _limit(self, _ns, who, words):
+        self._hold(who).limit = words[0]
 
     def _newest(self, _ns, who, words):
         self._hold(who).newest = words[0]
@@ -142,7 +157,7 @@ class Journal:
         shown = []
         for ns, line in sorted(self.records + lives):
             what, _, first, *words = line.split()
-            told = what in ("fault", "over") or (what == "stall" and int(first) >= 40_000_000) or first in names
+            told = what in ("fault", "over") or (what == "stall" and int(first) >= 40_000_000) or first.split("/")[0] in names
             if begin <= ns <= end and told:
                 shown.append(f"  {(ns - begin) / 1e6:9.2f} ms  {what:6} {first} {' '.join(words)}")
         if len(shown) > most:

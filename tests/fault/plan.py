@@ -46,6 +46,7 @@ class Step(NamedTuple):
     if_unavailable: Optional[str] = None
     items: int = 0                # for --one-of
     newest: Optional[str] = None  # "latest" or "replace"
+    parallel: int = 0             # -P: it is a call of `klock each`
 
     @property
     def kill_after_ms(self):
@@ -61,8 +62,8 @@ class Step(NamedTuple):
         away = ["--if-unavailable", self.if_unavailable] if self.if_unavailable else []
         options += ["--one-of", f"0-{self.items - 1}"] if self.items else []
         options += [f"--{self.newest}", "--skip-exit-code", str(SUPERSEDED)] if self.newest else []
-        return ["acquire" if self.script else "run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, *away,
-                self.name]
+        subcommand = ["each", "-P", str(self.parallel)] if self.parallel else ["acquire" if self.script else "run"]
+        return [*subcommand, "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, *away, self.name]
 
 
 def steps(seed, contender, modes=MODES):
@@ -116,6 +117,15 @@ def newest_steps(seed, contender, modes=MODES):
         newest = chance.choices(["latest", "replace", None], [2, 2, 1])[0]
         yield step._replace(mode="exclusive", newest=newest, wait=step.wait or None, pause_ms=chance.randrange(1200),
                             hold_ms=chance.choices([step.hold_ms, chance.randrange(300, 6000)], [85, 15])[0])
+
+
+def batch_steps(seed, contender, modes=MODES):
+    """As steps(), by calls of `klock each`. They pause, as they would otherwise mostly find their lists done."""
+    chance = random.Random(f"{seed} batch {contender}")
+    for step in steps(seed, contender, modes):
+        yield step._replace(name=chance.choice(["hot", "own"]), mode="exclusive", parallel=chance.randint(1, 3),
+                            kind=chance.choices([step.kind, "failing"], [9, 1])[0], hold_ms=step.hold_ms + chance.randrange(300),
+                            if_unavailable=chance.choice(["fail", "wait"]), pause_ms=chance.randrange(1500))
 
 
 class Fault(NamedTuple):

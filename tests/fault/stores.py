@@ -23,9 +23,9 @@ DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite
 LONGEST_PLACE_MS = 40_000
 # Longer than a renewal may take; shorter than half of each lease, so that something can be acquired.
 SLOW_MS = 450
-# What lasts, and is bounded: the last fence of each name, the log, statistics, the records of jobs, and the index of names;
+# What lasts, and is bounded: the last fence of each name, the log, statistics, the records of jobs, marks, and the index of names;
 # for a minute the wishes of administrators.
-LASTING = (":jobs", ":newest", ":fence", "events", "groups", "index", "stats", ":requests")
+LASTING = (":jobs", ":newest", ":fence", "events", "groups", "index", "stats", ":requests", ":once:")
 
 
 class Store:
@@ -71,7 +71,7 @@ class Local(Store):
         return f"local:{self._locks}"
 
     def leftovers(self):
-        return [name for name in lock_files(self._locks) if not name.endswith(".last")]
+        return [name for name in lock_files(self._locks) if not name.endswith((".last", ".once"))]
 
 
 def left_in(client):

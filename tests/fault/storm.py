@@ -6,6 +6,7 @@ import threading
 import time
 from collections import Counter
 
+import batches
 import faults
 import plan
 import scripts
@@ -16,6 +17,8 @@ from support.proc import wait_until
 
 def as_prey(runs):
     snapshot = Snapshot()
+    if runs and runs[0].step.parallel:
+        return [prey for run in runs for prey in batches.as_prey(run, snapshot)]
     return [(scripts.Prey if run.step.script else faults.Prey)(run, snapshot) for run in runs]
 
 

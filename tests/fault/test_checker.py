@@ -251,3 +251,34 @@ def test_who_may_be_replaced():
     assert stopped("replace", "replace") == []
     assert stopped("latest", "replace") == stopped("replace", "latest") == ["dropped"]
     assert stopped("replace", "replace", 6000, 42) == ["lingers"] and stopped("latest", "replace", 6000, 42) == []
+
+
+def call(who, left, status, *runs):
+    """A call of `klock each` for the item a. Each run is (begin, last, whether it succeeds)."""
+    lines = [f"start 0 {who} n exclusive 1000 333", f"list 0 {who} a", f"exit {left}000000 {who} {status}"]
+    for begin, last, succeeds in runs:
+        job = f"{who}/{begin} n:a exclusive {begin} 1"
+        lines += [f"begin {begin}000000 {job}", f"{'end' if succeeds else 'alive'} {last}000000 {job}"]
+    return lines
+
+
+def test_an_item_may_be_repeated_after_a_failure_or_a_death_before_its_mark():
+    assert found(call("c0.0", 21, 123, (10, 20, False)), call("c1.0", 41, 0, (30, 40, True)), call("c2.0", 42, 0)) == []
+    assert found(call("c0.0", 21, -9, (10, 20, True)), fault(1, "kill_host", "c0.0", 20), call("c1.0", 41, 0, (30, 40, True))) == []
+
+
+def test_an_item_that_runs_twice_at_once_or_outlives_its_call_is_found():
+    assert found(call("c0.0", 50, 123, (10, 35, False)), call("c1.0", 41, 0, (30, 40, True))) == ["exclusion"]
+    assert found(call("c0.0", 15, 79, (10, 20, False))) == ["orphan"]
+
+
+def test_an_item_that_starts_after_its_mark_or_again_in_one_call_is_found():
+    again = call("c1.0", 41, 0, (30, 40, True))
+    assert found(call("c0.0", 50, 75, (10, 20, True)), again) == ["repeated"]
+    assert found(call("c0.0", 21, -9, (10, 20, True)), fault(1, "kill_host", "c0.0", 20), ["marked 25000000 n a"], again) == ["repeated"]
+    assert found(call("c0.0", 50, 0, (10, 20, False), (30, 40, True))) == ["repeated"]
+
+
+def test_status_0_without_the_success_of_an_item_is_found():
+    assert found(call("c0.0", 21, 0, (10, 20, False))) == ["truth"]
+    assert found(call("c0.0", 15, 0), call("c1.0", 21, 0, (10, 20, True))) == ["truth"]

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: MIT
+"""Calls of `klock each` as contenders: their lists, their processes as prey, and the laws of items."""
+import copy
+import time
+from types import SimpleNamespace
+
+import faults
+from newest import forgot, is_disturbed, was_stopped_by_a_fault
+
+WEIGHTS = {kind: weight for kind, weight in faults.WEIGHTS.items() if "waiter" not in kind}
+KILLED = -9
+
+
+def inbox():
+    """Ten items come in each second, and each stays for three seconds."""
+    newest = int(time.monotonic() * 10)
+    return [str(number) for number in range(newest - 30, newest)]
+
+
+class Prey(faults.Prey):
+    """The run of the call itself, or that of one item, whose worker stands for klock."""
+
+    def __init__(self, run, pid, snapshot):
+        super().__init__(SimpleNamespace(pid=pid), snapshot)
+        self.run = run
+
+    def suits(self, kind):
+        """The processes of a call guard each other, so a second fault might leave nobody to stop a command."""
+        return not self.run.hit and super().suits(kind)
+
+
+def as_prey(run, snapshot):
+    call = Prey(run, run.pid, snapshot)
+    return [call, *(Prey(run, worker.pid, snapshot) for worker in snapshot.children(call.command))]
+
+
+def runs_of_items(journal):
+    """{name: its runs, oldest first}. Each has the facts of its call, and the times of its command."""
+    found = {}
+    for command in sorted((hold for hold in journal.holds.values() if hold.begin is not None), key=lambda hold: hold.begin):
+        run = copy.copy(journal.holds[command.who.split("/")[0]])
+        run.name, run.fence, run.begin, run.last, run.end = command.name, command.fence, command.begin, command.last, command.end
+        found.setdefault(run.name, []).append(run)
+    return found
+
+
+def was_frozen(journal, run):
+    """A whole host may be frozen between the start of a command and its first record."""
+    return any(fault.kind == "freeze_host" and fault.target == run.who and fault.begin < run.begin for fault in journal.faults.values())
+
+
+def violations(journal, runs):
+    """(law, when, text, whos). `runs` is the result of runs_of_items()."""
+    complete = [(call.exit, name) for call in journal.holds.values() if call.status == 0 for name in call.list]
+    for ns, name in complete + journal.marked:
+        own = runs.get(name, [])
+        if not any(run.end and run.end < ns for run in own):
+            yield "truth", ns, f"{name} counts as done, and has not succeeded", tuple(run.who for run in own)
+        for run in own:
+            if run.begin > ns and not forgot(journal, own[0].start, run.begin) and not was_frozen(journal, run):
+                yield "repeated", run.begin, f"{run} began after its mark", (run.who,)
+    for own in runs.values():
+        for a, b in zip(own, own[1:]):
+            may_lack_mark = (a.limit and a.status != 0) or was_stopped_by_a_fault(journal, a) or forgot(journal, a.start, b.begin)
+            if a.end and not may_lack_mark and not (b.fence < a.fence and is_disturbed(journal, b, b.begin)):
+                yield "repeated", b.begin, f"{b} began after the undisturbed success of {a}", (a.who, b.who)
+        for index, run in enumerate(own):
+            if any(earlier.who == run.who for earlier in own[:index]):
+                yield "repeated", run.begin, f"{run} ran twice in one call", (run.who,)
+            if run.status != KILLED and run.last > run.exit:
+                yield "orphan", run.last, f"{run} lived longer than its call", (run.who,)

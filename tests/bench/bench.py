@@ -14,6 +14,7 @@ from collections.abc import Iterator
 HERE = pathlib.Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "e2e"), str(HERE.parent / "support")]
 import costs  # noqa: E402
+import each_items  # noqa: E402
 import growth  # noqa: E402
 import guest  # noqa: E402
 import job_records  # noqa: E402
@@ -34,7 +35,8 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "latency": latency.latency, "keeper": keepers.keeper,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
             "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
-            "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest}
+            "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
+            "each": each_items.each}
 
 
 def parse():
@@ -55,6 +57,8 @@ def parse():
         parser.error("--readme and --ratios choose what is measured")
     if (options.beside or options.runs != 1) and not (options.ratios or options.readme):
         parser.error("--runs and --beside need --ratios or --readme")
+    if not options.ratios and "each" in (options.measures or MEASURES) and not each_items.has_gnu_parallel():
+        parser.error("the measure each needs GNU parallel (Debian: parallel)")
     if not os.access(options.klock, os.X_OK):
         parser.error(f"no klock at {options.klock}: build the preset release, or use --klock")
     return options

@@ -13,7 +13,7 @@ from report import text as number
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs")
+MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs", "each")
 HEAD = ("what", "figure")
 
 
@@ -85,6 +85,15 @@ FIGURES = {
     "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure"),
     "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs"),
     "the same with a run that has died": Figure("jobs", "", "a dead run, ms more", " ms more"),
+    "`each`, 1,000 items of `true`, a second: local; Redis; PostgreSQL; parallel from bash; from dash; xargs": Figure("each-new", "", "items/s"),
+    "that rate against `parallel --joblog` from bash: local; Redis; PostgreSQL": Figure("each-new", "local|Redis|SQL", "x bash", " x"),
+    "the same from dash": Figure("each-new", "local|Redis|SQL", "x dash", " x"),
+    "`each`, 10,000 items that are done, likewise": Figure("each-done", "", "ms", " ms"),
+    "that rate against `parallel --resume`": Figure("each-done", "", "x parallel", " x"),
+    "`each`, 100,000 items that are done": Figure("each-done", "", "x time for ten times", " x the time of 10,000"),
+    "memory for those": Figure("each-done", "", "MiB", " MiB"),
+    "four calls of `each -P 2` on 160 items of 0.5 s": Figure("each-shared", "", "s", " s"),
+    "PostgreSQL: most connections of those calls": Figure("each-connections", "", "connections"),
 }
 
 

@@ -79,6 +79,8 @@ void Schedule::on_states(const std::vector<ItemState>& states, bool is_shared, I
   pending_ = pending.size();
   pending_until_ = now + k_inspection_life;
   is_shared_ = is_shared;
+  // The pause counts from the answer, or a slow store would leave no time to hear from the workers.
+  if (!is_first_pass_) next_pass_ = now + pauses_.next();
   // The other calls may be far ahead in the list.
   window_ = pending.empty() ? std::min(2 * window_, k_items_per_request) : k_least_window;
   note_end_of_own_items(now);
@@ -98,7 +100,6 @@ void Schedule::next_pass(Instant now) {
   passed_over_.clear();
   is_first_pass_ = false;
   is_last_pass_ = running_ == 0 && now >= limit_;
-  next_pass_ = now + pauses_.next();
 }
 
 void Schedule::on_end(std::string_view item, ItemEnd end, Instant now) {

@@ -94,6 +94,16 @@ TEST(Schedule, APausedItemIsLeftWithoutAWait) {
             "b0 end10: 1 done, 0 running, 0 failed, 1 left");
 }
 
+TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
+  Schedule schedule({"a"}, 1, std::nullopt);
+  schedule.on_marks({false});
+  schedule.on_states({ItemState::running}, true, {});
+  schedule.next_pass({});
+  const Instant answered = Instant() + std::chrono::seconds(3);
+  schedule.on_states({ItemState::running}, true, answered);
+  EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
+}
+
 TEST(ProgressText, TheEstimateLeavesOutTheItemsThatWereDoneBefore) {
   EXPECT_EQ(progress_text({1009, 4, 1, 86}, {1000, 0, 0, 100}, std::chrono::seconds(10)),
             "1009 done, 4 running, 1 failed, 86 left, about 1m30s");

@@ -14,6 +14,7 @@
 namespace klock {
 namespace {
 
+constexpr char k_lease_ended_first[] = "the lease ended by itself before the release";
 constexpr char k_doubtful_mark[] = "the mark of --once may be missing: see 'klock once show'";
 
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
@@ -100,11 +101,11 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   std::string& trouble = failures_[&lock];
   if (!trouble.empty() && (given_up_ || now >= limit)) return unconfirmed(lock, complete, trouble);
   if (now >= lock.lease.deadline) {
-    constexpr char k_ended[] = "the lease ended by itself before the release";
-    lock.hold->release_as_lost(k_ended);
-    if (complete && may_mark_late()) return unconfirmed(lock, true, k_ended);
-    if (complete) context_.say.tell(about(lock.name, k_ended, context_.store->describe(), k_doubtful_mark));
-    return complete ? End::unknown : ends(End::unknown, k_ended);
+    lock.hold->release_as_lost(k_lease_ended_first);
+    if (complete && may_mark_late()) return unconfirmed(lock, true, k_lease_ended_first);
+    if (complete)
+      context_.say.tell(about(lock.name, k_lease_ended_first, context_.store->describe(), k_doubtful_mark));
+    return complete ? End::unknown : ends(End::unknown, k_lease_ended_first);
   }
   Instant deadline = std::min(until, limit);
   for (Interrupt interrupt{signals_.fd()};;) {

@@ -115,9 +115,9 @@ def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgr
         assert (call.wait(), call.out, call.err) == (143, "a\n", "") and states(on_postgres, "ab") == ["done", "pending"]
 
 
-def test_a_mark_that_cannot_be_written_ends_the_call(on_local):
-    done = shells.run(on_local, "set -o pipefail; seq 3 | (ulimit -f 0; klock each n echo item) 2>&1 | cat")
-    assert done.status == 71 and "item 1" in done.out and "item 2" not in done.out and "not confirmed" in done.out
+def test_a_mark_that_cannot_be_written_ends_the_call(on_local, local_directory):
+    done = each.run(on_local, "ab", "-c", f"echo $KLOCK_ITEM; mkdir {local_directory}/klock:n:a%0Adone.once")
+    assert (done.status, done.out) == (71, "a\n") and "not confirmed" in done.err
 
 
 @pytest.mark.every_case

@@ -123,7 +123,7 @@ def silent_lines(reader, lines):
 
 def other_tools(reader, text):
     yield from silent_lines(reader, re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M))
-    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 5, 1]:
+    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 6, 1]:
         yield f"the jobs ran {runs} times"
 
 

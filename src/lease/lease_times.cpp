@@ -19,6 +19,10 @@ Instant lease_deadline(Instant sent, Duration ttl) {
   return sent + ttl - drift_allowance(ttl);
 }
 
+Instant lease_start(Instant deadline, Duration ttl) {
+  return deadline - ttl + drift_allowance(ttl);
+}
+
 Duration renewal_interval(Duration ttl) {
   return std::min(ttl / 3, k_longest_renewal_interval);
 }

@@ -13,6 +13,9 @@ inline constexpr Duration k_longest_renewal_pause = std::chrono::milliseconds(50
 // The time until which a lease of length `ttl` is sure to last, if the request for it was sent at `sent`.
 Instant lease_deadline(Instant sent, Duration ttl);
 
+// The inverse of lease_deadline(): when the request was sent. `deadline` must not be k_never.
+Instant lease_start(Instant deadline, Duration ttl);
+
 // The time between two renewals: a third of the lease, and at most 10 s, so that nearly all of a long lease
 // is left when an outage begins.
 Duration renewal_interval(Duration ttl);

@@ -106,7 +106,8 @@ bool Renewer::wait_until_due(Instant due) {
 // The interval is counted from when the lease was asked for, not from now: the answer may have been slow, and
 // the lease may have been renewed before it was handed to this object.
 Instant Renewer::first_due() const {
-  return due_from(lease_.joined ? lease_.acquired_at : lease_.deadline - ttl_);
+  if (lease_.deadline == k_never) return k_never;
+  return due_from(lease_.joined ? lease_.acquired_at : lease_start(lease_.deadline, ttl_));
 }
 
 // When the renewal after the one at `confirmed` is due. An ancestor renews a joined hold with its own ttl, so

@@ -86,6 +86,14 @@ TEST_F(RenewerTest, AfterASlowAnswerTheFirstRenewalIsDueAtOnce) {
   EXPECT_EQ(extended, 1);
 }
 
+TEST_F(RenewerTest, TheFirstRenewalIsDueOneIntervalAfterTheRequestHoweverLongTheLeaseIs) {
+  const Instant sent = BootClock::now();
+  for (const Duration ttl : std::initializer_list<Duration>{1s, 30s, 1h, 24h}) {
+    const Renewer renewer(session, Lease{sent + 1ms, lease_deadline(sent, ttl), 1}, ttl, [](Instant) {});
+    EXPECT_EQ(renewer.first_due(), sent + renewal_interval(ttl));
+  }
+}
+
 TEST_F(RenewerTest, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
   for (const ErrorKind kind : {ErrorKind::not_ready, ErrorKind::unreachable}) {
     constexpr Duration k_long_ttl = 1h;

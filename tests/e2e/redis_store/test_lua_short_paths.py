@@ -158,15 +158,18 @@ def test_holds_of_both_paths_are_listed_and_expire(klock, client):
     assert klock.run("list", "--names").out == "m\nn\n" and all(client.pttl(key) > 0 for key in client.keys())
 
 
-def test_a_hand_over(klock, client):
-    holder = klock.hold("n", "--ttl", "1h", command="cat", stdin=subprocess.PIPE)
-    waiter = klock.start("run", "--ttl", "1h", "n", "true")
-    wait_until(lambda: client.exists("{klock:n}:queue"), what="it waits")
-    client.config_resetstat()
-    holder.popen.stdin.close()
-    assert holder.wait() == waiter.wait() == 0
-    # More scripts than release, claim and release: the waiter was too slow for its grant.
-    assert calls(client, "type") == 0 or calls(client, "evalsha") > 3
+def test_a_hand_over(redis, client, make_redis, make_klock):
+    with Recorder(redis) as recorded:
+        klock = make_klock(recorded.url)
+        assert klock.run("run", "n", "true").status == 0
+        holder = klock.hold("n", "--ttl", "1h", command="cat", stdin=subprocess.PIPE)
+        waiter = klock.start("run", "--ttl", "1h", "n", "true")
+        wait_until(lambda: client.exists("{klock:n}:queue"), what="it waits")
+        first = len(recorded.scripts)
+        holder.popen.stdin.close()
+        assert holder.wait() == waiter.wait() == 0
+    # The calls are release, claim and release. The replay has no renewals, and its waiter is never too slow for the grant.
+    assert Replay(make_redis(), recorded, with_short_paths=True).were_short[first:] == [True] * 3
     assert not client.exists("klock:n", "{klock:n}:queue", "{klock:n}:waiters")
 
 

@@ -39,7 +39,7 @@ Result<Wake> SharedConnection::wait(User user, Instant until, Interrupt interrup
 std::shared_ptr<SharedConnection> SharedConnection::hand_over(User user) {
   auto own = std::make_shared<SharedConnection>(target_);
   std::swap(own->database_, database_);
-  users_.erase(user);
+  if (users_.erase(user) == 0) own->database_->disconnect();
   return own;
 }
 

@@ -280,9 +280,10 @@ def test_a_server_whose_tables_are_locked_is_not_unreachable(postgres, on_postgr
     "CREATE TABLE saved AS TABLE klock.entries; TRUNCATE klock.entries; INSERT INTO klock.entries TABLE saved"], ids=["alter", "truncate"])
 def test_a_waiter_sees_the_holder_in_a_table_that_is_rewritten(postgres, on_postgres, rewrite):
     holder = on_postgres.hold("n", *LONG)
+    session = ("SELECT 1 FROM pg_stat_activity WHERE application_name = 'klock' AND query LIKE '%EXECUTE klock%' "
+               f"AND backend_start > '{postgres.psql('SELECT now()')}'")
     waiter = on_postgres.start("run", *LONG, "n", "echo", "ran")
-    session = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'klock' AND query LIKE '%EXECUTE klock%'"
-    wait_until(lambda: len(postgres.psql(session).split()) == 2, 20, "both have prepared their plans")
+    wait_until(lambda: postgres.psql(session), 20, "the waiter has prepared its plans")
     with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, text=True) as administrator:
         print(f"BEGIN; {rewrite};", file=administrator.stdin, flush=True)
         wait_until(lambda: postgres.psql(session + " AND wait_event = 'relation'"), what="the waiter's read is blocked")

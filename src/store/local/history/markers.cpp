@@ -29,6 +29,7 @@ namespace {
 constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
 
 constexpr std::string_view k_marker_suffix = ".once";
+constexpr char k_temporary_marker_prefix[] = ".mark-";
 constexpr std::size_t k_largest_marker = 8192;
 constexpr int k_sticky_places = 64;
 
@@ -155,7 +156,7 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   // In a chosen lock directory all may read the marker, as users who share the locks must see which work is
   // done. In the state directory the marker is private, as it reveals as much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
-  std::string temporary = directory_ + "/.mark-XXXXXX";
+  std::string temporary = directory_ + "/" + k_temporary_marker_prefix + "XXXXXX";
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
   int error =
@@ -198,6 +199,7 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
 
 void Markers::collect_garbage(bool in_series) const {
   const auto is_marker = [](std::string_view name) {
+    if (name.starts_with(k_temporary_marker_prefix)) return true;  // its writer may have been killed
     return name.ends_with(k_marker_suffix) && name.find_first_of("%~") != std::string_view::npos;
   };
   const auto remove_if_expired = [&](const std::string& name) {

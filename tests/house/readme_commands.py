@@ -19,7 +19,7 @@ from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
-MOST_LINES = 120
+MOST_LINES = 132
 VARYING = {r"backup:\S+": "BACKUP", r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
            r"(?<=\S) +": " ", r"\++": "+"}

@@ -2,6 +2,7 @@
 """Each released klock beside this one on one store, as while hosts are upgraded one by one. Building the releases takes
 minutes, so this file is not named test_*, and runs only where it is asked for."""
 import json
+import pathlib
 import random
 import re
 import time
@@ -12,7 +13,7 @@ from support.flock import await_free, in_store, name_of, script_up
 from support.loops import Loops
 from support.proc import SLOW, alive, wait_until, wipe_out
 from support.records import jobs, pause, story
-from support.releases import FIRST_BUILD, LAST, RELEASES, V0_1, V0_2, V0_3, released_klock
+from support.releases import FIRST_BUILD, LAST, RELEASES, V0_1, V0_2, V0_3, V0_4, released_klock
 from support.runner import SHORT_LEASE, let_go
 
 
@@ -307,3 +308,41 @@ def test_a_release_shares_the_locks_and_marks_of_items_and_cleans_none_away(stor
     assert old.run("list").status == 0 and old.run("run", "--once", "done", "n:c%20d", "false").status == 0
     call = each.await_output(each.start(store, ["a", "c d", "b"], "-c", each.GATED), "b")
     assert old.run("force-release", "--yes", "n").status == 0 and call.wait() == 79
+
+
+@beside(*since(V0_4))
+def test_both_share_one_batch_and_do_each_item_once(both):
+    one, other = both
+    items = ["a", "b", "Orders March.csv", "caf\u00e9/50%", "x" * 1000, *map(str, range(60))]
+    work = ["-c", 'echo "$KLOCK_ITEM"; case $KLOCK_ITEM in a|b) until test -e go; do sleep 0.02; done; esac']
+    calls = [each.await_output(each.start(one, items, *work), "a"), each.await_output(each.start(other, items, *work), "b")]
+    for klock in both:
+        assert each.states(klock, items) == ["running"] * 2 + ["pending"] * 63
+    for klock in both:
+        pathlib.Path(klock.directory, "go").touch()
+    assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 2
+    assert sorted(line for call in calls for line in call.out.splitlines()) == sorted(items)
+    for klock in both:
+        again = each.run(klock, items, "echo")
+        assert (again.status, again.out) == (0, "") and story(klock)[0] == "ok"
+
+
+@beside(*since(V0_4))
+def test_every_kind_of_line_in_a_record_means_the_same_to_the_other_version(both):
+    one, other = both
+    assert one.run("run", "--output", "log", "m", "-c", "echo full; exit 3").status == 3
+    assert story(other, "m") == ["failed", "exit 3"] and jobs(other)["m"]["runs"][0]["output"] == "full"
+    assert one.run("run", "--unless", "true", "m", "false").status == 0 and story(other, "m") == ["ok", "exit 3"]
+    assert " running " in one.run("run", "n", one.path, "run", "--job", "m", "n", other.path, "jobs", "m").out
+    pause(one, "m")
+    assert one.run("run", "--expect", "1h", "m", "true").status == 75 and jobs(other)["m"]["expect_ms"] == 3600000
+    assert story(other, "m") == ["paused", "exit 3", "exit 0"] and jobs(other) == jobs(one)
+
+
+@beside(*since(V0_4))
+def test_a_pattern_ends_only_the_pauses_that_the_other_version_has_made_by_pattern(both):
+    one, other = both
+    pause(one, "named")
+    assert one.run("pause", "*", "--for", "1h").status == 0
+    assert other.run("resume", "*").out == "n\n"
+    assert [name for name, job in jobs(one).items() if job["paused"]] == ["named"]

@@ -48,7 +48,7 @@ Status call_steps(Run& run, Batch& batch) {
   release_locks(run, work);
   report_work(run, work);
   if (run.outcome.report.exit_status == k_exit_busy)
-    run.outcome.settle("busy", run.settings.conflict_exit_code.value);
+    run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
   return {};
 }
 

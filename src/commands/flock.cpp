@@ -166,8 +166,8 @@ class Flock {
     if (ready_) return acquire_and_keep(invocation, signals);
     const RunOutcome outcome = run_flock_command(invocation, context_, signals);
     const int status = outcome.report.exit_status;
-    const bool not_run =
-        outcome.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
+    const bool not_run = outcome.report.outcome == Outcome::error &&
+                         (status == k_exit_not_found || status == k_exit_cannot_execute);
     return ExitResult{not_run ? k_exit_unavailable : status, outcome.die_of};
   }
 

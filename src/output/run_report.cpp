@@ -3,11 +3,17 @@
 
 #include "output/json.hpp"
 
+#include <array>
+
 namespace klock {
 
 std::string report_json(const RunReport& report) {
+  constexpr std::array k_outcomes{"completed", "busy",     "overdue",     "skipped", "superseded",  "lost",
+                                  "forced",    "max_hold", "unavailable", "refused", "interrupted", "error"};
+  static_assert(k_outcomes.size() == static_cast<std::size_t>(Outcome::error) + 1);
+  const char* const outcome = k_outcomes.at(static_cast<std::size_t>(report.outcome));
   Json json{{"name", report.name},       {"acquired", report.acquired},
-            {"outcome", report.outcome}, {"exit_status", report.exit_status},
+            {"outcome", outcome},        {"exit_status", report.exit_status},
             {"command", nullptr},        {"waited_ms", report.waited_ms},
             {"held_ms", report.held_ms}, {"fence", nullptr},
             {"degraded", nullptr},       {"reason", nullptr}};

@@ -9,12 +9,26 @@
 
 namespace klock {
 
+// How a run has ended. report_json() writes these names, and klock-json(5) lists them.
+enum class Outcome {
+  completed,
+  busy,
+  overdue,
+  skipped,
+  superseded,
+  lost,
+  forced,
+  max_hold,
+  unavailable,
+  refused,
+  interrupted,
+  error
+};
+
 struct RunReport {
   std::string name;
   bool acquired = false;
-  // One of: completed, busy, overdue, skipped, superseded, lost, forced, max_hold, unavailable, refused,
-  // interrupted, error.
-  std::string outcome = "error";
+  Outcome outcome = Outcome::error;
   int exit_status = 0;
   std::optional<int> command_exit;
   std::string command_signal;  // the signal that ended the command, such as "TERM"

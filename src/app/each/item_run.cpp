@@ -46,7 +46,7 @@ Result<std::optional<ItemEnd>> try_item_lock(Run& run) {
   options.on_busy = [&](const Busy& busy) { end = busy.pause ? ItemEnd::paused : ItemEnd::busy; };
   KLOCK_TRY(acquired, acquire_locks(run, options));
   if (acquired) return std::nullopt;
-  return run.outcome.report.outcome == "skipped" ? ItemEnd::skipped : end;
+  return run.outcome.report.outcome == Outcome::skipped ? ItemEnd::skipped : end;
 }
 
 // Words the failure as `klock run` would, but in one line.

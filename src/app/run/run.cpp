@@ -136,7 +136,7 @@ void report_work(Run& run, const Work& work) {
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else
     outcome.decide(work.end, run.settings, run.plan.job.argv[0], tell);
-  if (work.answer && outcome.report.outcome == "skipped")
+  if (work.answer && outcome.report.outcome == Outcome::skipped)
     run.explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =
       std::chrono::floor<Milliseconds>(BootClock::now() - run.locks->lease().acquired_at).count();

@@ -53,14 +53,14 @@ class LockWait {
     const int status = run_.settings.conflict_exit_code.value;
     const auto own = self_deadlock_.report(context, run_.failed_name(), waits, status);
     if (!own && overdue_.found())
-      return run_.outcome.settle("overdue", overdue_.report(context, run_.request));
+      return run_.outcome.settle(Outcome::overdue, overdue_.report(context, run_.request));
     const bool is_checked = pauses_ && !pauses_->paused_name().empty();
     if (options_.on_busy)
       options_.on_busy(busy);
     else if (!own)
       report_busy(context, is_checked ? pauses_->paused_name() : run_.failed_name(), busy, waits, status,
                   run_.request.items.size());
-    run_.outcome.settle("busy", own.value_or(status));
+    run_.outcome.settle(Outcome::busy, own.value_or(status));
   }
 
   void report_skip(const Completed& done) {
@@ -69,7 +69,8 @@ class LockWait {
     run_.explain(run_.request.name,
                  superseded ? run_.outcome.report.reason
                             : "skipped: " + *run_.request.once + " was " + describe_marker(done.marker));
-    run_.outcome.settle(superseded ? "superseded" : "skipped", run_.settings.skip_exit_code.value);
+    run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
+                        run_.settings.skip_exit_code.value);
   }
 
   // A start that does not get its lock at once has to store --expect itself.

@@ -17,19 +17,19 @@
 namespace klock {
 namespace {
 
-std::string outcome_of(ErrorKind kind) {
+Outcome outcome_of(ErrorKind kind) {
   switch (kind) {
     case ErrorKind::unreachable:
     case ErrorKind::not_ready:
     case ErrorKind::unsafe:
     case ErrorKind::protocol:
-      return "unavailable";
+      return Outcome::unavailable;
     case ErrorKind::refused:
-      return "refused";
+      return Outcome::refused;
     case ErrorKind::forced:
-      return "forced";
+      return Outcome::forced;
     default:
-      return "error";
+      return Outcome::error;
   }
 }
 
@@ -54,10 +54,9 @@ RunResult result_of(const JobOutcome& end) {
   return end.wait_status == 0 && undisturbed ? RunResult::succeeded : RunResult::failed;
 }
 
-void RunOutcome::settle(const std::string& outcome, int status) {
+void RunOutcome::settle(Outcome outcome, int status) {
   report.outcome = outcome;
   report.exit_status = status;
-  decided = true;
 }
 
 void RunOutcome::acquired(std::uint64_t fence) {
@@ -66,7 +65,7 @@ void RunOutcome::acquired(std::uint64_t fence) {
 }
 
 void RunOutcome::interrupted(const ExitResult& end) {
-  settle("interrupted", end.status);
+  settle(Outcome::interrupted, end.status);
   die_of = end.die_of;
 }
 
@@ -78,13 +77,13 @@ void RunOutcome::failed(const Error& error, int status) {
 void RunOutcome::command_ended(int wait_status) {
   if (WIFEXITED(wait_status)) {
     report.command_exit = WEXITSTATUS(wait_status);
-    settle("completed", WEXITSTATUS(wait_status));
+    settle(Outcome::completed, WEXITSTATUS(wait_status));
     return;
   }
   const int signal = WTERMSIG(wait_status);
   report.command_signal = signal_name(signal);
   const ExitResult end = interruption(signal);
-  settle("completed", end.status);
+  settle(Outcome::completed, end.status);
   die_of = end.die_of;
 }
 
@@ -93,8 +92,8 @@ void RunOutcome::command_ended(int wait_status) {
 // cause of the end.
 bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings& settings,
                              const std::string& who, const Teller& tell) {
-  const auto settle_as = [&](const char* outcome, int status, const std::string& reason,
-                             const std::string& what, const std::string& hint) {
+  const auto settle_as = [&](Outcome outcome, int status, const std::string& reason, const std::string& what,
+                             const std::string& hint) {
     settle(outcome, status);
     report.reason = reason;
     if (!reason.empty() && !end.lock.empty() && end.lock != report.name)
@@ -111,32 +110,33 @@ bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings&
                                                                  : "";
   if (forced && is_replacement(*end.stop_request)) {
     const std::string by = escape_text(end.stop_request->reason);
-    return settle_as("forced", k_exit_lost, by, by + stop_text, {});
+    return settle_as(Outcome::forced, k_exit_lost, by, by + stop_text, {});
   }
   if (forced)
-    return settle_as("forced", k_exit_lost, describe_stop_request(*end.stop_request),
+    return settle_as(Outcome::forced, k_exit_lost, describe_stop_request(*end.stop_request),
                      describe_release(*end.stop_request) + stop_text, {});
   if (!end.lost.empty()) {
     std::string hint = ran ? "somebody else may have run since; check what " + who + " did" : "";
     if (end.expired) hint += (ran ? "; " : "") + advise_longer_lease(settings, end.has_joined);
-    return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text, hint);
+    return settle_as(Outcome::lost, k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text,
+                     hint);
   }
   if (lost_at_release_)
-    return settle_as("lost", k_exit_lost, "not ours at the release",
+    return settle_as(Outcome::lost, k_exit_lost, "not ours at the release",
                      "the lease was lost: the lock was not ours any more when klock came to release it",
                      "somebody else may have run meanwhile; check what " + who + " did");
   if (end.stopped == StopCause::max_hold)
-    return settle_as("max_hold", k_exit_max_hold, {},
+    return settle_as(Outcome::max_hold, k_exit_max_hold, {},
                      stopped + " after " + format_duration(settings.max_hold.value) + " (--max-hold)" + since,
                      {});
   if (end.stopped == StopCause::guard_gone)
-    return settle_as("error", k_exit_system, "the guard process died", "the guard process died" + stop_text,
-                     "find out what killed it");
+    return settle_as(Outcome::error, k_exit_system, "the guard process died",
+                     "the guard process died" + stop_text, "find out what killed it");
   return false;
 }
 
 void RunOutcome::not_run(const std::string& why, int status, const std::string& hint, const Teller& tell) {
-  settle("error", status);
+  settle(Outcome::error, status);
   report.reason = why;
   tell(why, hint);
 }
@@ -174,7 +174,7 @@ void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settin
   if (end.exec_error) return cannot_run(check, *end.exec_error, hint, tell);
   if (decide_loss(end, end.stop_request.has_value(), settings, check, tell)) return;
   if (end.asked_to_end != 0) return interrupted(interruption(end.asked_to_end));
-  if (answer == Answer::work_is_done) return settle("skipped", settings.skip_exit_code.value);
+  if (answer == Answer::work_is_done) return settle(Outcome::skipped, settings.skip_exit_code.value);
   const int status = end.wait_status.value_or(0);
   if (WIFSIGNALED(status)) {
     const int signal = WTERMSIG(status);

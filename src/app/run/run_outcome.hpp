@@ -31,7 +31,7 @@ RunResult result_of(const JobOutcome& end);
 struct RunOutcome {
   explicit RunOutcome(std::string name) { report.name = std::move(name); }
 
-  void settle(const std::string& outcome, int status);
+  void settle(Outcome outcome, int status);
   void acquired(std::uint64_t fence);
   void interrupted(const ExitResult& end);
   void failed(const Error& error, int status);
@@ -55,7 +55,6 @@ struct RunOutcome {
   void decide_check(const JobOutcome& end, Answer answer, const Settings& settings, const Teller& tell);
 
   RunReport report;
-  bool decided = false;
   int die_of = 0;
 
  private:

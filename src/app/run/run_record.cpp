@@ -24,13 +24,13 @@ std::string line_of_failed_start(const Run& run) {
 std::string line_of_work(const Run& run, const Work& work) {
   const RunReport& report = run.outcome.report;
   if (work.end.exec_error) return line_of_failed_start(run);
-  if (report.outcome == "skipped")
+  if (report.outcome == Outcome::skipped)
     return end_line(run, EventKind::released, RunResult::none, k_unless_reason);
-  if (report.outcome == "interrupted" || !work.has_result)
+  if (report.outcome == Outcome::interrupted || !work.has_result)
     return end_line(run, EventKind::released, RunResult::none, {});
-  const EventKind kind = report.outcome == "forced" ? EventKind::forced
-                         : report.outcome == "lost" ? EventKind::lost
-                                                    : EventKind::released;
+  const EventKind kind = report.outcome == Outcome::forced ? EventKind::forced
+                         : report.outcome == Outcome::lost ? EventKind::lost
+                                                           : EventKind::released;
   return end_line(run, kind, report.exit_status == 0 ? RunResult::succeeded : RunResult::failed,
                   describe_end(work.end));
 }
@@ -39,8 +39,9 @@ std::string line_of_work(const Run& run, const Work& work) {
 // that was removed has no release.
 bool is_unseen(Run& run, const Work& work) {
   if (run.locks->lease().joined) return run.has_joined_start;
-  const std::string& outcome = run.outcome.report.outcome;
-  return work.end.exec_error || (work.answer && (outcome == "error" || outcome == "max_hold")) ||
+  const Outcome outcome = run.outcome.report.outcome;
+  return work.end.exec_error ||
+         (work.answer && (outcome == Outcome::error || outcome == Outcome::max_hold)) ||
          (run.locks->first().lost && !work.end.expired);
 }
 
@@ -104,7 +105,7 @@ void record_work(Run& run, const Work& work) {
         .append(claim.job->name, line_of_work(run, work));
   }
   const RunReport& report = run.outcome.report;
-  if (report.exit_status == 0 || report.outcome == "skipped" ||
+  if (report.exit_status == 0 || report.outcome == Outcome::skipped ||
       (run.locks->lease().joined && !run.has_joined_start))
     return;
   if (const std::string output = work.output ? *work.output : run.output.tail(); !output.empty())

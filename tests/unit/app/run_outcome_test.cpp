@@ -49,7 +49,7 @@ TEST_F(RunOutcomeTest, WhatWasNotStartedWasNotStoppedEither) {
   end.stopped = StopCause::deadline;
   end.lost = "klock was suspended";
   const RunOutcome verdict = decide(end);
-  EXPECT_EQ(verdict.report.outcome, "lost");
+  EXPECT_EQ(verdict.report.outcome, Outcome::lost);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_FALSE(verdict.report.command_exit);
   EXPECT_EQ(verdict.report.command_signal, "");
@@ -60,9 +60,9 @@ TEST_F(RunOutcomeTest, WhatWasNotStartedWasNotStoppedEither) {
 TEST_F(RunOutcomeTest, AStopRequestCountsThoughItStoppedNothingButAReleaseDoesNot) {
   JobOutcome end = end_with(exited(3));
   end.stop_request = StopRequest{"root@a", "why"};
-  EXPECT_EQ(decide(end).report.outcome, "forced");
+  EXPECT_EQ(decide(end).report.outcome, Outcome::forced);
   end.stop_request->released = true;
-  EXPECT_EQ(decide(end).report.outcome, "completed");
+  EXPECT_EQ(decide(end).report.outcome, Outcome::completed);
 }
 
 class CheckOutcomeTest : public RunOutcomeTest {
@@ -80,7 +80,7 @@ class CheckOutcomeTest : public RunOutcomeTest {
 TEST_F(CheckOutcomeTest, DoneIsSkippedInSilence) {
   settings.skip_exit_code.value = 9;
   const RunOutcome verdict = decide(end_with(exited(0)));
-  EXPECT_EQ(verdict.report.outcome, "skipped");
+  EXPECT_EQ(verdict.report.outcome, Outcome::skipped);
   EXPECT_EQ(verdict.report.exit_status, 9);
   EXPECT_FALSE(verdict.report.command_exit);
   EXPECT_EQ(told, "");
@@ -95,11 +95,11 @@ TEST_F(CheckOutcomeTest, WhatCannotBeRunGivesNoAnswer) {
   missing.exec_error = ENOENT;
   const RunOutcome unfound = decide(missing, true);
   EXPECT_EQ(unfound.report.exit_status, 127);
-  EXPECT_EQ(unfound.report.outcome, "error") << "nothing ran that the loss could have hurt";
+  EXPECT_EQ(unfound.report.outcome, Outcome::error) << "nothing ran that the loss could have hurt";
   EXPECT_EQ(unfound.report.reason, "cannot run the check of --unless: No such file or directory");
   const RunOutcome killed = decide(end_with(killed_by(SIGSEGV)));
   EXPECT_EQ(killed.report.exit_status, 128 + SIGSEGV);
-  EXPECT_EQ(killed.report.outcome, "error");
+  EXPECT_EQ(killed.report.outcome, Outcome::error);
 }
 
 TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
@@ -108,7 +108,7 @@ TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
     end.asked_to_end = SIGTERM;
     const RunOutcome verdict = decide(end);
     EXPECT_EQ(verdict.report.exit_status, 128 + SIGTERM);
-    EXPECT_EQ(verdict.report.outcome, "interrupted");
+    EXPECT_EQ(verdict.report.outcome, Outcome::interrupted);
     EXPECT_EQ(verdict.die_of, SIGTERM);
   }
 }
@@ -116,15 +116,15 @@ TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
 TEST_F(CheckOutcomeTest, ALossOrAStopRequestWinsHoweverLateItCame) {
   JobOutcome lost = end_with(exited(0));
   lost.lost = "its record is gone";
-  EXPECT_EQ(decide(lost).report.outcome, "lost");
+  EXPECT_EQ(decide(lost).report.outcome, Outcome::lost);
   JobOutcome forced = end_with(exited(1));
   forced.stop_request = StopRequest{"root@a", "why"};
   forced.lock = "other";
   const RunOutcome verdict = decide(forced);
-  EXPECT_EQ(verdict.report.outcome, "forced");
+  EXPECT_EQ(verdict.report.outcome, Outcome::forced);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_EQ(verdict.report.reason, "other: by root@a, reason: why");
-  EXPECT_EQ(decide(end_with(exited(0)), true).report.outcome, "lost");
+  EXPECT_EQ(decide(end_with(exited(0)), true).report.outcome, Outcome::lost);
   EXPECT_EQ(decide(end_with(killed_by(SIGKILL), StopCause::max_hold)).report.exit_status, k_exit_max_hold);
 }
 
@@ -168,7 +168,7 @@ TEST_F(RunOutcomeTest, ALostLeaseWinsOverTheCommandsSuccess) {
   end.lost = "its record is gone";
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
-  EXPECT_EQ(verdict.report.outcome, "lost");
+  EXPECT_EQ(verdict.report.outcome, Outcome::lost);
   EXPECT_EQ(verdict.report.command_exit, 0);
   EXPECT_NE(told.find("its record is gone"), std::string::npos);
 }
@@ -182,7 +182,7 @@ TEST_F(RunOutcomeTest, AForcedReleaseNamesWhoAndWhy) {
   end.stop_request = StopRequest{"root@admin", "stuck"};
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
-  EXPECT_EQ(verdict.report.outcome, "forced");
+  EXPECT_EQ(verdict.report.outcome, Outcome::forced);
   EXPECT_EQ(verdict.die_of, 0);
   EXPECT_NE(told.find("root@admin forced the release, reason: stuck"), std::string::npos);
 }
@@ -228,7 +228,7 @@ TEST_F(RunOutcomeTest, TheLockIsCalledReleasedOnlyIfItWas) {
 TEST_F(RunOutcomeTest, ErrorsMapToTheirStatus) {
   RunOutcome verdict("demo");
   verdict.failed({ErrorKind::unreachable, "no answer"}, exit_status(ErrorKind::unreachable));
-  EXPECT_EQ(verdict.report.outcome, "unavailable");
+  EXPECT_EQ(verdict.report.outcome, Outcome::unavailable);
   EXPECT_EQ(verdict.report.exit_status, k_exit_unavailable);
   EXPECT_FALSE(verdict.report.acquired);
 }

@@ -64,7 +64,7 @@ class OutcomeFile : public ::testing::Test {
 
 TEST_F(OutcomeFile, OfACompletedRun) {
   report_.acquired = true;
-  report_.outcome = "completed";
+  report_.outcome = Outcome::completed;
   report_.exit_status = 3;
   report_.command_exit = 3;
   report_.waited_ms = 12;
@@ -75,6 +75,20 @@ TEST_F(OutcomeFile, OfACompletedRun) {
             Json::parse(R"({"name": "import", "acquired": true, "outcome": "completed", "exit_status": 3,
       "command": {"exit": 3}, "waited_ms": 12, "held_ms": 345, "fence": 1795974780000000, "degraded": null,
       "reason": null})"));
+}
+
+TEST_F(OutcomeFile, EachOutcomeHasItsReleasedWord) {
+  const std::pair<Outcome, const char*> words[] = {
+      {Outcome::completed, "completed"},     {Outcome::busy, "busy"},
+      {Outcome::overdue, "overdue"},         {Outcome::skipped, "skipped"},
+      {Outcome::superseded, "superseded"},   {Outcome::lost, "lost"},
+      {Outcome::forced, "forced"},           {Outcome::max_hold, "max_hold"},
+      {Outcome::unavailable, "unavailable"}, {Outcome::refused, "refused"},
+      {Outcome::interrupted, "interrupted"}, {Outcome::error, "error"}};
+  for (const auto& [outcome, word] : words) {
+    report_.outcome = outcome;
+    EXPECT_EQ(Json::parse(report_json(report_))["outcome"], word);
+  }
 }
 
 TEST_F(OutcomeFile, OfARunThatDied) {

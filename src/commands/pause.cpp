@@ -98,11 +98,10 @@ class PauseChange {
   }
 
   Status pause_one(const NamedJob& job, bool by_pattern) {
-    ProcessInfo who = who_;
+    ProcessInfo who = by_pattern ? pausing_by_pattern(who_) : who_;
     if (by_pattern) {
-      who.program = k_pattern_program;
       KLOCK_TRY(earlier, pause_of(job));
-      if (earlier && earlier->who.program != k_pattern_program) {
+      if (earlier && !is_by_pattern(*earlier)) {
         const auto rest = rest_of_pause(context_, job.lock, *earlier);
         if (!rest || *rest >= std::chrono::ceil<Milliseconds>(request_.time)) return {};
         who = earlier->who;
@@ -141,7 +140,7 @@ class PauseChange {
     if (selection.is_pattern) {
       KLOCK_TRY(pause, pause_of(job));
       if (!pause) return false;
-      if (pause->who.program != k_pattern_program) {
+      if (!is_by_pattern(*pause)) {
         tell(shown_job_name(job.lock.name), "stays " + describe_pause(*pause), "resume it by its name");
         return true;
       }

@@ -85,9 +85,11 @@ struct Marker {
 // lock.
 using Pause = Marker;
 inline constexpr char k_pause_key[] = " pause";
-// ProcessInfo::program of a pause that a pattern has made.
-inline constexpr char k_pattern_program[] = "pattern";
 inline constexpr char k_paused_reason[] = "it is paused";  // for the log
+
+// Returns the Pause::who for a pause that `who` makes by a pattern. is_by_pattern() recognises that pause.
+ProcessInfo pausing_by_pattern(ProcessInfo who);
+bool is_by_pattern(const Pause& pause);
 
 // A snapshot; it may be out of date when it arrives.
 struct LockState {

@@ -42,6 +42,17 @@ std::string fields_from_id(const Event& event, std::string_view reason, bool has
          (job.ends_late ? "L" : "");
 }
 
+JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string_view id,
+                           std::string_view reason, std::string_view hold) {
+  using Kind = JobLine::Kind;
+  if (event == EventKind::waiting && id.ends_with(k_output_suffix)) return Kind::output;
+  if (event == EventKind::waiting) return hold.empty() ? Kind::expectation : Kind::start;
+  if (event == EventKind::acquired) return Kind::start;
+  if (event == EventKind::paused) return Kind::pause;
+  const bool says_unless = reason == std::string_view(k_unless_reason).substr(0, k_longest_job_reason);
+  return event == EventKind::released && result.empty() && says_unless ? Kind::skip : Kind::end;
+}
+
 }  // namespace
 
 std::string job_field(std::string_view text) {
@@ -108,37 +119,45 @@ std::string_view end_of_output(std::string_view output) {
   return output;
 }
 
-bool JobLine::is_success() const {
-  if (kind != EventKind::released) return false;
-  return result.empty() ? reason == std::string_view(k_unless_reason).substr(0, k_longest_job_reason)
-                        : result == result_name(RunResult::succeeded);
-}
-
-std::string_view JobLine::output_of() const {
-  return id.substr(0, id.ends_with(k_output_suffix) ? id.size() - k_output_suffix.size() : 0);
+std::string JobLine::result_in_words() const {
+  if (is_start()) return {};
+  if (event != EventKind::released) return std::string(event_name(event));
+  if (is_success()) return "exit 0";
+  // The reason is that of the log, which may have a remark after a semicolon.
+  const std::string words = job_text(reason.substr(0, reason.find(';')));
+  const bool is_status = words.starts_with("exit ") || words.starts_with("signal ") || words == "max-hold";
+  return is_status && words != "exit 0" ? words : "failed";
 }
 
 std::optional<JobLine> parse_job_line(std::string_view text) {
   std::array<std::string_view, 12> fields;
   for (std::size_t i = 0, at = 0; i < fields.size() && at <= text.size(); at += fields[i++].size() + 1)
     fields[i] = text.substr(at, text.find('\t', at) - at);
-  const auto& [time, event, held, result, id, reason, expect, user, host, key, flags, hold] = fields;
+  const auto& [time, name, held, result, id, reason, expect, user, host, key, flags, hold] = fields;
   const auto when = time_in_field(time);
-  const auto kind = parse_event_name(event);
-  if (!when || !kind || key.empty()) return std::nullopt;
-  return JobLine{text,
-                 when->count(),
-                 *kind,
-                 time_in_field(held),
-                 result,
-                 id,
-                 reason,
-                 time_in_field(expect),
-                 user,
-                 host,
-                 key,
-                 flags,
-                 *kind == EventKind::waiting ? hold : std::string_view()};
+  const auto event = parse_event_name(name);
+  if (!when || !event || key.empty()) return std::nullopt;
+  const JobLine::Kind kind = kind_of_line(*event, result, id, reason, hold);
+  const RunResult told =
+      result == result_name(RunResult::succeeded) ? RunResult::succeeded : RunResult::failed;
+  return JobLine{
+      .kind = kind,
+      .event = *event,
+      .result = ends_hold(*event) && !result.empty() ? counted_result(told, *event) : RunResult::none,
+      .at_ms = when->count(),
+      .held = time_in_field(held),
+      .expect = time_in_field(expect),
+      .text = text,
+      .id = id,
+      .hold = *event == EventKind::waiting && !hold.empty() ? hold : id,
+      .output_of = id.substr(0, kind == JobLine::Kind::output ? id.size() - k_output_suffix.size() : 0),
+      .reason = reason,
+      .user = user,
+      .host = host,
+      .key = key,
+      .is_named = flags.find('N') != flags.npos,
+      .is_reader = flags.find('R') != flags.npos,
+      .ends_late = flags.find('L') != flags.npos};
 }
 
 std::vector<JobLine> parse_job_lines(std::string_view text) {

@@ -6,13 +6,14 @@
 //
 //   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key  [flags  [hold]]
 //
-// 0.3.0 writes ten fields, and takes an unknown event for damage. So what is neither the start nor the end of
-// a hold has an event in which 0.3.0 sees no run:
+// 0.3.0 writes ten fields, and takes an unknown event for damage. So each further kind of line has an event
+// that 0.3.0 knows, and in which it sees no result. Only job_line.cpp knows these encodings:
 //
 //   a start that gets no hold of its own   waiting, with the id "ID.expect"
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
 //   the output of a run                    waiting, with the id "ID.output" and the text in `reason`
 //   a pause, or its end                    paused, with its length or 0 in `held`; 0.3.0 gives no length
+//   a skip by --unless                     released, with no result and the start of k_unless_reason
 #pragma once
 
 #include "lease/event.hpp"
@@ -23,7 +24,7 @@
 
 namespace klock {
 
-// The reason for the end of a hold after a skip by --unless.
+// The reason for the end of a hold after a skip by --unless. Its first 40 characters must not change.
 inline constexpr char k_unless_reason[] = "the check of --unless says that the work is done";
 
 // Percent-encodes all but printable ASCII, for a field or a stored name. job_text() is the inverse.
@@ -47,26 +48,30 @@ std::string shifted_lines(std::string_view lines, Milliseconds offset);
 // What a record keeps of `output`: at most the last ten lines and 1,000 bytes, without blanks at the end.
 std::string_view end_of_output(std::string_view output);
 
-// The views point into the parsed text, and are still percent-encoded.
+// A parsed line. The views point into the parsed text, and are still percent-encoded.
 struct JobLine {
-  std::string_view text;
+  enum class Kind {
+    start,        // of a run with a hold of its own, or of a joined run
+    end,          // of a run, with or without a result
+    skip,         // the end of a run that --unless has skipped: a success, but not a result
+    expectation,  // of a start that gets no hold of its own
+    output,       // of the run `output_of`; the text is in `reason`
+    pause         // its length, or 0 at its end, is in `held`
+  };
+  Kind kind = Kind::start;
+  EventKind event = EventKind::acquired;  // for an end, how the hold has ended
+  RunResult result = RunResult::none;     // only an end has a result
   std::int64_t at_ms = 0;
-  EventKind kind = EventKind::acquired;
-  std::optional<Milliseconds> held;
-  std::string_view result, id, reason;
-  std::optional<Milliseconds> expect;
-  std::string_view user, host, key, flags, hold;
+  std::optional<Milliseconds> held, expect;
+  // Only the starts and ends of one run share an `id`. `hold` is the id of the run's hold.
+  std::string_view text, id, hold, output_of, reason, user, host, key;
+  bool is_named = false, is_reader = false, ends_late = false;  // see JobRef
 
-  bool is_start() const { return kind == EventKind::acquired || !hold.empty(); }
-  bool has_result() const { return ends_hold(kind) && !result.empty(); }
-  bool is_success() const;  // also true for a skip by --unless, which has no result
-  // The id of the run whose output this line has, or "".
-  std::string_view output_of() const;
-
-  // The flags; see JobRef.
-  bool is_named() const { return flags.find('N') != flags.npos; }
-  bool is_reader() const { return flags.find('R') != flags.npos; }
-  bool ends_late() const { return flags.find('L') != flags.npos; }
+  bool is_start() const { return kind == Kind::start; }
+  bool has_result() const { return result != RunResult::none; }
+  bool is_success() const { return result == RunResult::succeeded || kind == Kind::skip; }
+  // For people, such as "exit 1" or "forced". It is "" for a start.
+  std::string result_in_words() const;
 };
 
 // `text` is one line without its newline. Further fields, which a later version may add, are ignored.

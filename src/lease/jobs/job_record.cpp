@@ -36,11 +36,11 @@ JobSummary summarize_job(const std::vector<JobLine>& lines, bool with_readers) {
   JobSummary summary;
   for (std::size_t i = 0; i < lines.size(); ++i) {
     const JobLine& line = lines[i];
-    (line.kind == EventKind::paused ? summary.pause : summary.last) = i;
+    (line.kind == JobLine::Kind::pause ? summary.pause : summary.last) = i;
     if (line.expect) summary.expect = i;
-    if (line.kind == EventKind::paused || (line.is_reader() && !with_readers)) continue;
-    if (!line.output_of().empty()) {
-      summary.outputs[line.output_of()] = i;
+    if (line.kind == JobLine::Kind::pause || (line.is_reader && !with_readers)) continue;
+    if (line.kind == JobLine::Kind::output) {
+      summary.outputs[line.output_of] = i;
     } else {
       summary.first = summary.first.value_or(i);
       add_to_run(summary, lines, i);
@@ -69,16 +69,6 @@ std::optional<std::size_t> output_of_run(const JobSummary& summary, const std::v
   return counts && output != summary.outputs.end() ? std::optional(output->second) : std::nullopt;
 }
 
-std::string result_in_words(const JobLine& line) {
-  if (line.is_start()) return {};
-  if (line.kind != EventKind::released) return std::string(event_name(line.kind));
-  if (line.is_success()) return "exit 0";
-  // The reason is that of the log, which may have a remark after a semicolon.
-  const std::string reason = job_text(line.reason.substr(0, line.reason.find(';')));
-  const bool is_status = reason.starts_with("exit ") || reason.starts_with("signal ") || reason == "max-hold";
-  return is_status && reason != "exit 0" ? reason : "failed";
-}
-
 std::int64_t start_in_line(const JobLine& line) {
   return line.at_ms - line.held.value_or(Milliseconds()).count();
 }
@@ -87,17 +77,17 @@ JobRun run_of_lines(const JobSummary& summary, const std::vector<JobLine>& lines
   const JobLine& line = lines[run.result];
   const auto output = output_of_run(summary, lines, run);
   return {.id = job_text(line.id),
-          .hold = job_text(line.hold.empty() ? line.id : line.hold),
+          .hold = job_text(line.hold),
           .key = job_text(line.key),
           .user = job_text(line.user),
           .host = job_text(line.host),
           .start_ms = start_in_line(line),
           .held = line.held,
           .succeeded = line.is_success(),
-          .result = result_in_words(line),
+          .result = line.result_in_words(),
           .output = output ? std::string(end_of_output(job_text(lines[*output].reason))) : "",
           .place = run.place,
-          .ends_late = line.ends_late()};
+          .ends_late = line.ends_late};
 }
 
 std::string shortened_job(std::string_view text) {
@@ -128,7 +118,7 @@ std::string shortened_job(std::string_view text) {
 // release, and a server without the hold records a loss. The holder's correction may reach only a majority.
 // A server that gets the hold only with a renewal records a later start.
 auto precedence_of_line(const JobLine& line) {
-  return std::tuple(line.is_success(), line.kind == EventKind::forced, line.kind == EventKind::released,
+  return std::tuple(line.is_success(), line.event == EventKind::forced, line.event == EventKind::released,
                     line.has_result(), line.is_start() ? -line.at_ms : line.at_ms);
 }
 
@@ -162,7 +152,7 @@ JobRecord parse_job(std::string_view text) {
   }
   const JobLine& last = lines[summary.last.value_or(lines.size() - 1)];
   record.changed_ms = last.at_ms;
-  if (!last.is_named()) record.key = job_text(last.key);
+  if (!last.is_named) record.key = job_text(last.key);
   return record;
 }
 

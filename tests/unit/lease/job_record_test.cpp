@@ -3,6 +3,7 @@
 
 #include "lease/jobs/job_status.hpp"
 #include "output/jobs/jobs.hpp"
+#include "util/text/join.hpp"
 
 #include <gtest/gtest.h>
 
@@ -119,6 +120,35 @@ TEST(JobRecord, TheLinesThatOlderVersionsLackAreRead) {
   EXPECT_TRUE(record.open.at(0).ends_late);
   EXPECT_EQ(record.key, "");
   EXPECT_EQ(record.paused_until_ms, 160);
+}
+
+TEST(JobRecord, EachReleasedEncodingOfALineHasItsKindAndResult) {
+  using Kind = JobLine::Kind;
+  const std::string unless = "the check of --unless says that the work";
+  const struct {
+    std::string event, result, id, reason, hold;
+    Kind kind;
+    RunResult counted = RunResult::none;
+  } cases[] = {{"acquired", "", "a", "", "", Kind::start},
+               {"waiting", "", "a", "", "outer", Kind::start},
+               {"waiting", "", "a.expect", "", "", Kind::expectation},
+               {"waiting", "", "a.output", unless, "", Kind::output},
+               {"paused", "", "a", "", "", Kind::pause},
+               {"released", "", "a", unless, "", Kind::skip},
+               {"released", "", "a", "", "", Kind::end},
+               {"forced", "", "a", unless, "", Kind::end},
+               {"released", "succeeded", "a", "exit 0", "", Kind::end, RunResult::succeeded},
+               {"released", "failed", "a", unless, "", Kind::end, RunResult::failed},
+               {"lost", "succeeded", "a", "exit 0", "", Kind::end, RunResult::failed}};
+  for (const auto& [event, result, id, reason, hold, kind, counted] : cases) {
+    const std::string text =
+        join({"1", event, "", result, id, reason, "", "ann", "db1", "klock:n", "", hold}, "\t");
+    const auto line = parse_job_line(text);
+    ASSERT_TRUE(line) << text;
+    EXPECT_EQ(line->kind, kind) << text;
+    EXPECT_EQ(line->result, counted) << text;
+    EXPECT_EQ(line->output_of, kind == Kind::output ? "a" : "") << text;
+  }
 }
 
 TEST(JobRecord, AFailureAfterTheClockWasSetBackIsTheLastResult) {

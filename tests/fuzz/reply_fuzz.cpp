@@ -3,7 +3,7 @@
 #include "store/redis/client/cluster.hpp"
 #include "store/redis/query/event_log.hpp"
 #include "store/redis/query/statistics.hpp"
-#include "store/redis/schema/record.hpp"
+#include "store/redis/schema/script_replies.hpp"
 #include "store/redis/wire/reply.hpp"
 
 #include <algorithm>
@@ -43,7 +43,15 @@ void read_as_everything(const Reply& reply) {
   for (const RedisUrl& master : map.masters()) fuzz::require(master.port != 0, "servers have ports");
   parse_event_entry(reply, "klock:");
   parse_statistics(reply);
-  parse_occupant("klock:x", reply, 1);
+  Claim claim;
+  claim.lock = {"x", "klock:x"};
+  static_cast<void>(parse_acquire_reply(reply, claim, {}));
+  parse_release_reply(reply);
+  // The last item of this reply is the description of a holder.
+  Reply not_mine;
+  not_mine.items = {{}, {}, {}, reply};
+  not_mine.items[0].text = "not_mine";
+  fuzz::require(parse_renew_reply(not_mine, claim.lock.key, "id", {}).has_value(), "any holder can be read");
 }
 
 }  // namespace

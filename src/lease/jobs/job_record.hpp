@@ -18,7 +18,7 @@ namespace klock {
 inline constexpr std::size_t k_most_jobs = 1000;
 inline constexpr std::size_t k_runs_of_job = 10;
 inline constexpr Milliseconds k_job_life = std::chrono::days(400);
-// A record of more bytes is due for tidy_jobs(). scripts/base.lua repeats this number and k_job_life.
+// A record of more bytes is due for tidy_jobs(). The Redis scripts repeat this number and k_job_life.
 inline constexpr std::size_t k_long_record = 4096;
 
 struct StoredJobs {

@@ -12,7 +12,7 @@
 #include "store/redis/query/statistics.hpp"
 #include "store/redis/schema/foreign.hpp"
 #include "store/redis/schema/keys.hpp"
-#include "store/redis/schema/record.hpp"
+#include "store/redis/schema/script_replies.hpp"
 #include "store/redis/schema/scripts.hpp"
 #include "store/redis/session/access_check.hpp"
 #include "store/redis/session/fallback_session.hpp"
@@ -371,12 +371,7 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
                     ? call(scripts::Ask{.fingerprint = shown.fingerprint, .request = json})
                     : call(scripts::Remove{.fingerprint = shown.fingerprint, .request = json});
   if (!answer) return Unexpected(plain_error(std::move(answer).error()));
-  const std::string_view word = answer->text_at(0);
-  if (word == "done") return Eviction::done;
-  if (word == "changed") return Eviction::changed;
-  if (word == "gone") return Eviction::gone;
-  if (word == "foreign") return Eviction::foreign;
-  return failure(ErrorKind::protocol, "unexpected reply from the server");
+  return parse_eviction_reply(*answer);
 }
 
 // Wakes the waiters of another program whose lock we have removed, as that program's release would have done.

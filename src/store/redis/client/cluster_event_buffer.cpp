@@ -3,6 +3,7 @@
 
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
+#include "store/redis/schema/script_replies.hpp"
 #include "store/redis/schema/scripts.hpp"
 
 namespace klock::redis {
@@ -60,7 +61,7 @@ void ClusterEventBuffer::write(Duration time, Interrupt interrupt) {
   const std::string doubtful = std::to_string(doubtful_);
   const ScriptCall call = notes_call(keys_, doubtful, {kept_.begin(), kept_.end()});
   if (const auto written = client_->call(call, deadline, interrupt)) {
-    JobRecords{*client_, keys_.back(), deadline, interrupt}.tidy(written->text_at(1));
+    JobRecords{*client_, keys_.back(), deadline, interrupt}.tidy(untidy_after_notes(*written));
     kept_.clear();
     doubtful_ = 0;
   } else {

@@ -10,7 +10,7 @@
 namespace klock::redis {
 namespace {
 
-constexpr std::size_t k_events_kept = 10'000;  // about as many as the log keeps (MAXLEN in log.lua)
+constexpr std::size_t k_events_kept = 10'000;  // about as many as the log keeps (Keep::events)
 constexpr std::size_t k_events_at_once = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
 

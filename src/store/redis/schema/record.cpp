@@ -221,18 +221,4 @@ Occupant occupant(const KeySnapshot& seen) {
   return result;
 }
 
-Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl) {
-  enum { source, type, id, digest, size, now, entry };
-  KeySnapshot seen;
-  seen.key = key;
-  seen.type = answer.text_at(type);
-  seen.value = answer.text_at(id);
-  seen.size = answer.number_at(size);
-  seen.digest = answer.text_at(digest);
-  seen.pttl = pttl;
-  seen.now_ms = answer.number_at(now);
-  (answer.text_at(source) == "granted" ? seen.wait_entry : seen.hold_entry) = answer.text_at(entry);
-  return occupant(seen);
-}
-
 }  // namespace klock::redis

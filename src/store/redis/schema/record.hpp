@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The formats of what klock stores in Redis, and of the scripts' answers about holders. Reading never fails:
-// other hosts wrote the data, so malformed parts are left out.
+// The formats of what klock stores in Redis. Reading never fails: other hosts wrote the data, so malformed
+// parts are left out.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -101,7 +101,5 @@ struct KeySnapshot {
   std::int64_t now_ms = 0;                     // by the server's clock
 };
 Occupant occupant(const KeySnapshot& seen);
-// Parses the description of a holder that describe() in scripts/holds.lua returns.
-Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl);
 
 }  // namespace klock::redis

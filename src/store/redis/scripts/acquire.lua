@@ -22,7 +22,7 @@ local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
 if how == How.unprobed then
   if needs_probe then return {'probe'} end
-  how = How.once
+  how = How.no_wait
 end
 
 -- Call this once we have something that a late release could end. As a first write, it would fail on a server out of memory.
@@ -82,7 +82,7 @@ local function hold(place)
       drop_entries()
       redis.call('DEL', HOLDERS)
     end
-    if how ~= How.vote then redis.call('SET', FENCE, fence, 'PX', '86400000') end
+    if how ~= How.vote then redis.call('SET', FENCE, fence, 'PX', Keep.fence_ms) end
     -- The answer is not needed: this call only tests the right to HGET.
     redis.call('HGET', HOLDERS, token)
   end
@@ -228,7 +228,7 @@ local function downgrade(ancestor, holder)
     return K
   end
   local left = math.max(left_of(ancestor, K), 1)
-  kind, holder.mode = 'none', 'shared'  -- so that lease() replaces the token in K with MARK
+  kind, holder.mode = 'none', 'shared'  -- so that lease() replaces the token in K with KeyValue.shared
   lease(ancestor, READERS, left)
   write_holder(ancestor, holder, left)
   return READERS
@@ -295,8 +295,8 @@ if how == How.enqueue and not full then
   number = enqueue()
   ahead = ahead_of_us()
 else
-  if full or how == How.once then log_no_lock('timed_out') end
-  if how == How.once then
+  if full or how == How.no_wait then log_no_lock('timed_out') end
+  if how == How.no_wait then
     -- We have left the queue, so readers that waited behind us may now get the lock.
     if held == 'several' then hand_over() end
   end

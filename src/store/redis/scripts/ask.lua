@@ -8,8 +8,8 @@
 if held == 'none' then return {'gone'} end
 local shown, token = find_shown(Arg.fingerprint)
 if not shown then return {'changed'} end
-if shown[1] == 'foreign' then return {'foreign'} end
-if shown[1] == 'cooldown' then return {'gone'} end
+if shown[SOURCE] == 'foreign' then return {'foreign'} end
+if shown[SOURCE] == 'cooldown' then return {'gone'} end
 local holder = holder_of(token)
 if holder and holder.state == HoldState.detached and #joiners_of(token) == 0 then
   evict(token)

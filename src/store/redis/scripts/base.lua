@@ -12,6 +12,8 @@ local after = 3600000
 -- The log and the statistics expire after a `month` (ms) without use. Their expiry is renewed only when at
 -- most `fresh` ms are left, so once a minute at most and not with each event.
 local month, fresh = '2592000000', 2592000000 - 60000
+-- Sizes in bytes: of details that open.lua shortens, and of a job's record that is due for tidying.
+local LONG_DETAILS, LONG_RECORD = 400, 4096
 -- Matches the time (ms) at which a waiter's next poll is due, at the start of its details: see waiter_of() in
 -- common.lua.
 local DUE = '{"due":(%d+),'
@@ -60,9 +62,9 @@ local function write_job(job, at, what, held, result, insert)
   end
   local line = '\n' .. text(at) .. '\t' .. what .. '\t' .. held .. '\t' .. result .. rest
   redis.pcall('HSET', JOBS, name, insert and insert(before, line, at) or before .. line)
-  if before == '' or what == 'acquired' then redis.pcall('PEXPIRE', JOBS, '34560000000') end
+  if before == '' or what == 'acquired' then redis.pcall('PEXPIRE', JOBS, Keep.jobs_ms) end
   if what == 'acquired' then return nil end
-  if #before > 4096 then return name end
+  if #before > LONG_RECORD then return name end
   local is_new = not string.find(before, '\n', 2, true)
   return is_new and (tonumber(redis.pcall('HINCRBY', JOBS, '', '1')) or 1) % 50 == 0 and ' ' or nil
 end

@@ -1,13 +1,9 @@
 -- The entries of a lock.
 
--- On a Cluster, the updates for the shared keys; see keys.lua.
+-- On a Cluster, the updates for the shared keys (see keys.lua), each as {Update, time (ms), arguments}.
 local notes = INDEX == K and {} or nil
 
 local function id_of(token) return string.sub(token, 1, 12) end
-
--- The value of K while the lock is held by readers or in slots. READERS and SLOTS then have the holders' tokens, each with the
--- time (ms) when its lease ends.
-local MARK = KeyValue.shared
 
 -- The state of the lock, as look() in holds.lua has read it:
 --   kind    the type of K
@@ -30,11 +26,11 @@ local function extend(key, life)
   if redis.call('PTTL', key) < life then redis.call('PEXPIRE', key, text(life)) end
 end
 
--- Sets K to MARK if K is missing, and makes K last at least `life` ms: K must not expire before any lease in READERS or SLOTS.
-local function keep_mark(life)
+-- Sets a missing K to KeyValue.shared, and makes K last at least `life` ms: K must outlast every lease in READERS and SLOTS.
+local function keep_shared(life)
   if kind == 'none' then
-    redis.call('SET', K, MARK, 'PX', text(life))
-    kind, value, held = 'string', MARK, 'several'
+    redis.call('SET', K, KeyValue.shared, 'PX', text(life))
+    kind, value, held = 'string', KeyValue.shared, 'several'
   else
     extend(K, life)
   end
@@ -50,14 +46,14 @@ local function lease(token, place, life)
   else
     redis.call('ZADD', place, text(now + life), token)
     extend(place, life)
-    keep_mark(life)
+    keep_shared(life)
   end
 end
 
 local function place_for(mode) return mode == 'exclusive' and K or mode == 'shared' and READERS or SLOTS end
 
 -- Makes K expire with the last lease in READERS and SLOTS, or deletes K if all those leases have ended.
-local function settle_mark()
+local function settle_shared()
   local last = 0
   for _, set in ipairs({READERS, SLOTS}) do
     last = math.max(last, tonumber(redis.call('ZREVRANGE', set, '0', '0', 'WITHSCORES')[2]) or 0)
@@ -72,7 +68,7 @@ end
 
 local function take_out(token, place)
   redis.call('ZREM', place, token)
-  settle_mark()
+  settle_shared()
 end
 
 local function split_join(member) return string.match(member, '^(%w+):(%w+)$') end
@@ -206,15 +202,19 @@ local function log_job(what, job, entry, result)
   if (job or '') == '' or not (what == 'acquired' or what == '' or ends[what]) then return end
   local held = what ~= 'acquired' and entry.since and text(math.max(now - entry.since, 0)) or ''
   local line = {job, now, what == '' and 'released' or what, held, result}
-  if notes then notes[#notes + 1] = {now, 'job', line} else untidy = write_job(unpack(line)) end
+  if notes then notes[#notes + 1] = {Update.job, now, line} else untidy = write_job(unpack(line)) end
 end
+
+local is_logging = true  -- release.lua may turn it off
 
 -- Logs an event. `entry` is a parsed entry of HOLDERS or WAITERS. For the other parameters see write_event() in log.lua.
 local function log(what, token, entry, facts, likely)
+  if not is_logging then return end
+  local result = result_of(what, token, entry)
   local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
-                 result_of(what, token, entry), likely}
-  if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
-  log_job(what, jobs[token], entry, event[9])
+                 result, likely}
+  if notes then notes[#notes + 1] = {Update.event, now, event} else write_event(unpack(event)) end
+  log_job(what, jobs[token], entry, result)
 end
 
 -- Logs the end of a hold. Only the script that removes the hold's entry from HOLDERS, or starts its cooldown,

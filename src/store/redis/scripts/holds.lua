@@ -25,6 +25,7 @@ local function digest_of(start, size) return redis.sha1hex('string' .. size .. '
 --   5  the size of the value
 --   6  now (ms); missing for 'foreign'
 --   7  the entry in HOLDERS, or in WAITERS for 'granted'; missing for 'foreign'
+local SOURCE, DIGEST, ENTRY = 1, 4, 7
 local function describe_string(text_at_k)
   local id, size = id_of(text_at_k), #text_at_k == LONGEST and unless_error(redis.pcall('STRLEN', K)) or #text_at_k
   local digest = digest_of(text_at_k, size)
@@ -48,12 +49,12 @@ local function describe()
   if held == 'several' then
     local first = redis.call('ZRANGE', READERS, '0', '0')[1] or redis.call('ZRANGE', SLOTS, '0', '0')[1]
     local some = first and describe_string(first)
-    if some and some[1] ~= 'cooldown' then return some end
+    if some and some[SOURCE] ~= 'cooldown' then return some end
     for _, token in ipairs(members()) do
       some = describe_string(token)
-      if some[1] ~= 'cooldown' then break end
+      if some[SOURCE] ~= 'cooldown' then break end
     end
-    return some or describe_string(MARK)
+    return some or describe_string(KeyValue.shared)
   end
   if kind == 'string' then return describe_string(value) end
   local size = sizes[kind] and redis.pcall(sizes[kind], K)
@@ -67,16 +68,16 @@ end
 local function find_shown(digest)
   if held ~= 'several' then
     local shown = describe()
-    if shown[4] == digest then return shown, value end
+    if shown[DIGEST] == digest then return shown, value end
     return nil
   end
   local tokens = members()
   for _, token in ipairs(tokens) do
     if digest_of(token, #token) == digest then return describe_string(token), token end
   end
-  -- K may be MARK without any holder, if somebody has deleted READERS and SLOTS. Then K itself is what was shown.
+  -- K may be KeyValue.shared without any holder, if somebody has deleted READERS and SLOTS. Then K itself is what was shown.
   local shown = #tokens == 0 and describe()
-  return shown and shown[4] == digest and shown or nil
+  return shown and shown[DIGEST] == digest and shown or nil
 end
 
 -- Removes the hold of `token`, and its entries. Unless the lock has readers or slot holders, this deletes K,
@@ -101,8 +102,12 @@ end
 local function log_removal(shown, token, holder, request)
   if holder and holder.state == HoldState.cooldown then return log('forced', token, holder, {'request', request}) end
   if holder then return log_end('forced', token, holder, {'request', request}) end
-  log('forced', shown[4], {mode = 'exclusive', details = shown[1] == 'granted' and shown[7] or ''}, {'request', request})
+  local details = shown[SOURCE] == 'granted' and shown[ENTRY] or ''
+  log('forced', shown[DIGEST], {mode = 'exclusive', details = details}, {'request', request})
 end
+
+-- Whether the stop request comes from a release by token (StopRequest::released), and so is not forced.
+local function is_release(request) return string.find(request, '"released":true', 1, true) end
 
 -- Stores a stop request and notifies the holder. A holder that misses the message finds the request at its next renewal. `left`
 -- is the time left of the holder's lease (ms).
@@ -124,7 +129,7 @@ end
 local function log_silent_joiner(member)
   local token = split_join(member)
   local request = token and redis.call('HGET', REQUESTS, id_of(token))
-  local holder = request and not string.find(request, '"released":true', 1, true) and holder_of(token)
+  local holder = request and not is_release(request) and holder_of(token)
   if not holder then return end
   log('stop_requested', token, {mode = holder.mode, details = '', fence = holder.fence},
       {'reason', 'incomplete stop: a run that had joined it has not answered, and its work may still run'})
@@ -156,7 +161,7 @@ local function look()
     -- Somebody may have deleted K, but the holders in READERS and SLOTS still count.
     if kind == 'none' and redis.call('EXISTS', READERS, SLOTS) > 0 then held = 'several' end
   end
-  if value == MARK then held = 'several' end
+  if value == KeyValue.shared then held = 'several' end
 end
 
 -- Builds the script's reply. On a Cluster the reply also carries the updates for notes.lua: see keys.lua.

@@ -14,16 +14,21 @@ klock_values(HoldState
 )
 # The value of the lock's key, where it is not the token of an exclusive holder.
 klock_values(KeyValue
-  shared=klock:shared  # held by readers or in slots
+  shared=klock:shared  # held by readers or in slots, whose tokens are in READERS and SLOTS
 )
 # An entry of WAITERS stores `polls` as a flag; see waiter_of() in common.lua.
 klock_values(Flag no=0 yes=1)
 
+# What the server keeps: the last fence after its hold began, the records of jobs (k_job_life), and about so many events.
+klock_values(Keep fence_ms=86400000 jobs_ms=34560000000 events=10000)
+# The kind of an update that a script leaves to notes.lua; see keys.lua.
+klock_values(Update event job index lease)
+
 # The kind of an attempt.
 klock_values(How
   enqueue   # Join the queue if the lock is busy.
-  once      # Give up if the lock is busy.
-  unprobed  # Like once, but the client has sent no probe (a plain write, see role_check.hpp) before the script.
+  no_wait   # Give up if the lock is busy.
+  unprobed  # Like no_wait, but the client has sent no probe (a plain write, see role_check.hpp) before the script.
   claim     # Turn our grant into a hold.
   vote      # Get this server's vote in a Redlock. A vote is not a hold yet: its fence is only proposed (the entry has
             # fence 0). settle.lua stores the fence and logs the acquisition.

@@ -1,5 +1,5 @@
 -- The keys of a lock. A script touches only the keys in KEYS, which always come in this order:
---   K            the lock's key: the token of an exclusive holder, or MARK
+--   K            the lock's key: the token of an exclusive holder, or KeyValue.shared
 --   HOLDERS      hash: an entry for each holder's token, see holder_of()
 --   WAITERS      hash: an entry for each waiter's token, see waiter_of()
 --   QUEUE        sorted set: the waiters' tokens, by their number in the queue

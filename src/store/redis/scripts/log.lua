@@ -18,10 +18,10 @@ local function is_regular(score) return type(score) == 'string' and string.find(
 -- such groups by their digests. If the answer is no, ours is added there.
 local function comes_again()
   local digest = redis.sha1hex(STATS)
-  local field, mark = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
+  local field, rest = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
   local seen = redis.pcall('HGET', OTHER_STATS, field)
-  if seen == mark or number_at(STATS, 'acquired') > 0 then return true end
-  if type(redis.pcall('HINCRBY', OTHER_STATS, 'acquired', '0')) == 'number' then redis.pcall('HSET', OTHER_STATS, field, mark) end
+  if seen == rest or number_at(STATS, 'acquired') > 0 then return true end
+  if type(redis.pcall('HINCRBY', OTHER_STATS, 'acquired', '0')) == 'number' then redis.pcall('HSET', OTHER_STATS, field, rest) end
   return false
 end
 
@@ -87,7 +87,7 @@ end
 
 local function append(what, key, id, mode, details, fence, facts)
   if fence ~= '' then facts = {'fence', fence, unpack(facts)} end
-  return redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', what, 'key', key, 'id', id, 'mode', mode,
+  return redis.pcall('XADD', EVENTS, 'MAXLEN', '~', Keep.events, '*', 'event', what, 'key', key, 'id', id, 'mode', mode,
                      'details', details, unpack(facts))
 end
 

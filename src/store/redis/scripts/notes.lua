@@ -20,24 +20,26 @@ local function insert(record, line, at)
   return place and string.sub(record, 1, place - 1) .. line .. string.sub(record, place) or record .. line
 end
 
+local function write_late_event(at, what, key, id, mode, details, fence, state, facts, result, likely)
+  if now - at > late then
+    facts[#facts + 1] = 'at'
+    facts[#facts + 1] = text(at)
+  end
+  write_event(what, key, id, mode, details, fence, state, facts, result, likely)
+end
+
 for number, packed in ipairs(Arg.updates) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do
-    local at, what, key, id, state = unpack(note)
-    if type(what) == 'table' then
-      local facts = what[8]
-      if now - at > late then
-        facts[#facts + 1] = 'at'
-        facts[#facts + 1] = text(at)
-      end
+    local kind, at, arguments = unpack(note)
+    if kind == Update.event then
       -- An event must not be logged twice.
-      if number > tonumber(Arg.doubtful) then write_event(unpack(what)) end
-    elseif what == 'job' then
-      key[#key + 1] = insert
-      untidy = write_job(unpack(key))
-    elseif id then
-      write_lease(key, id, at + what - now, state)
+      if number > tonumber(Arg.doubtful) then write_late_event(at, unpack(arguments)) end
+    elseif kind == Update.job then
+      arguments[#arguments + 1] = insert
+      untidy = write_job(unpack(arguments))
     else
-      write_index(key, at + what - now)
+      local key, life, id, state = unpack(arguments)
+      if kind == Update.lease then write_lease(key, id, at + life - now, state) else write_index(key, at + life - now) end
     end
   end
 end

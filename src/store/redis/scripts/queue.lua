@@ -13,13 +13,14 @@ local function drop_waiter(token, waiter)
 end
 
 local function note_in_index(life)
-  if notes then notes[#notes + 1] = {now, life, K} else write_index(K, life) end
+  if notes then notes[#notes + 1] = {Update.index, now, {K, life}} else write_index(K, life) end
 end
 
 -- Updates the index and the open hold (open.lua). Call it after a hold's lease or the state of its entry has changed.
 local function note_lease(token, life, state)
   note_in_index(life)
-  if notes then notes[#notes + 1] = {now, life, K, id_of(token), state} else write_lease(K, id_of(token), life, state) end
+  local id = id_of(token)
+  if notes then notes[#notes + 1] = {Update.lease, now, {K, life, id, state}} else write_lease(K, id, life, state) end
 end
 
 -- Removes the lock from the index if nobody holds it or waits for it. On a Cluster the removal could arrive after the next

@@ -45,7 +45,7 @@ end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or nil
 -- Turn logging off if the caller wants nothing logged, unless the start of the hold is logged already (the
 -- entry has a fence): its end must then be logged too.
-if Arg.event == '' and not (holder and holder.fence ~= '0') then log = function() end end
+if Arg.event == '' and not (holder and holder.fence ~= '0') then is_logging = false end
 -- The --min-hold of a nested run is ignored.
 if holder and not ancestor then holder.min_hold = tonumber(Arg.min_hold) end
 
@@ -65,7 +65,7 @@ if whose == Whose.other and place and holder and holder.state == HoldState.run t
   return {'asked'}
 end
 
-local is_forced = request and not string.find(request, '"released":true', 1, true)
+local is_forced = request and not is_release(request)
 
 -- Logs the end of the hold or, if there is no hold, the end of the wait.
 local function log_it(waiter)
@@ -123,7 +123,7 @@ if place then
     log_it()
     holder.state = HoldState.cooldown
     lease(token, place, rest)
-    if place ~= K then settle_mark() end
+    if place ~= K then settle_shared() end
     write_holder(token, holder, rest)
     note_in_index(rest)
     mark()
@@ -141,7 +141,7 @@ local last = last_fence()
 local in_redlock = Arg.if_gone == IfGone.redlock_report or Arg.if_gone == IfGone.redlock_add
 if in_redlock or (Arg.if_gone == IfGone.reclaim and holder) then
   local fence = math.max(last, tonumber(holder and holder.fence or 0), tonumber(Arg.fence))
-  redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000')
+  redis.call('SET', FENCE, text(fence + 1), 'PX', Keep.fence_ms)
 end
 if whose == Whose.other and place then tell_released() end
 hand_over()

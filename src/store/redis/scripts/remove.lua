@@ -6,12 +6,12 @@
 if held == 'none' then return {'gone'} end
 local shown, token = find_shown(Arg.fingerprint)
 if not shown then return {'changed'} end
-local holder = shown[1] ~= 'foreign' and token and holder_of(token)
+local holder = shown[SOURCE] ~= 'foreign' and token and holder_of(token)
 local place = token and place_of(token)
 local left = place and left_of(token, place) or 0
 evict(token)
 log_removal(shown, token, holder, Arg.request)
-if shown[1] ~= 'foreign' then order_stop(token, Arg.request, left) end
+if shown[SOURCE] ~= 'foreign' then order_stop(token, Arg.request, left) end
 hand_over()
 forget_in_index()
 return {'done'}

@@ -13,9 +13,8 @@ if refusal then return refusal end
 local ancestor = joiner == '' and joined_by(token)
 if ancestor then token, joiner = ancestor, token end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or ''
--- A stop request with "released":true (see release.lua) is meant for the first holder only. The runs that
--- have joined the hold go on.
-if joiner ~= '' and string.find(request, '"released":true', 1, true) then request = '' end
+-- A release by token is meant for the first holder only. The runs that have joined the hold go on.
+if joiner ~= '' and is_release(request) then request = '' end
 
 if ttl > 0 then
   if Arg.revoked ~= '' then begin_writing() end
@@ -71,7 +70,7 @@ if place then
   end
   lease(token, place, life)
   if life < left then
-    if place ~= K then settle_mark() end
+    if place ~= K then settle_shared() end
     call_waiters(0, life)  -- the waiters would otherwise sleep until the old end of the lease
   end
   if not holder then
@@ -88,7 +87,7 @@ if place then
 end
 redis.call('ZREM', READERS, token)
 redis.call('ZREM', SLOTS, token)
-if value == MARK then settle_mark() end
+if value == KeyValue.shared then settle_shared() end
 
 -- Whether the hold may be added to this server of a Redlock, where the majority decides and one server may have missed or lost
 -- the hold. It may be added unless this server knows of a later hold, or of this hold's release.

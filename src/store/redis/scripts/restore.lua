@@ -78,7 +78,7 @@ local function restore(token, entry, life)
   leave_queue(token)
   end_older(token, entry.mode)
   lease(token, place_for(entry.mode), life)
-  redis.call('SET', FENCE, text(math.max(tonumber(redis.call('GET', FENCE) or '0') or 0, fence)), 'PX', '86400000')
+  redis.call('SET', FENCE, text(math.max(tonumber(redis.call('GET', FENCE) or '0') or 0, fence)), 'PX', Keep.fence_ms)
   -- An exclusive hold's start is taken from its fence. Shared and slot holds get the present time, by which has_witness()
   -- recognises a restored entry.
   entry.since, entry.min_hold = entry.mode == 'exclusive' and math.min((fence - fence % 1000) / 1000, now) or now, 0

@@ -8,7 +8,7 @@ local place, holder = place_of(token), holder_of(token)
 if not place or not holder then return {'not_mine'} end
 local last = last_fence()
 local again = last == tonumber(fence)
-redis.call('SET', FENCE, text(math.max(last, tonumber(fence))), 'PX', '86400000')
+redis.call('SET', FENCE, text(math.max(last, tonumber(fence))), 'PX', Keep.fence_ms)
 holder.fence = fence
 write_holder(token, holder, left_of(token, place))
 if not again then log('acquired', token, holder, {'waited', Arg.waited, 'ttl', Arg.ttl}) end

@@ -16,7 +16,7 @@ end
 -- Leave the attempt to acquire.lua if the details must be shortened (open.lua) or the statistics need their
 -- upkeep. Unlike is_kept_up() in log.lua, this tests only the expiry of STATS; short_release.lua tests that
 -- the keys of the log and the statistics exist.
-if #details > 400 or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
+if #details > LONG_DETAILS or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
 
 -- Check the rights that the hold and its release need, because a missing right has to show before the job runs. Check the
 -- server's role too, because a writable replica must give no locks.
@@ -31,7 +31,7 @@ if not asked or not fit then break end
 -- This is the first write, which a server refuses if it is out of memory or not in charge. The new fence is
 -- the clock's time. If that is not greater than the last fence, the write is undone.
 local fence = text(now_us)
-local last = redis.pcall('SET', FENCE, fence, 'PX', '86400000', 'GET')
+local last = redis.pcall('SET', FENCE, fence, 'PX', Keep.fence_ms, 'GET')
 if type(last) == 'table' then break end
 if last and (tonumber(last) or now_us) >= now_us then
   redis.call('SET', FENCE, last, 'KEEPTTL')
@@ -56,7 +56,7 @@ if type(added) == 'number' and redis.pcall('PEXPIRE', INDEX, ttl, 'NX') == 0 the
   redis.pcall('PEXPIRE', INDEX, ttl, 'GT')
 end
 local waited_text = since and text(waited) or '0'
-if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id,
+if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', Keep.events, '*', 'event', 'acquired', 'key', K, 'id', id,
                    'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl) then
   redis.pcall('XADD', EVENTS, '*', 'event', 'acquired', 'key', K, 'id', id,
               'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl)

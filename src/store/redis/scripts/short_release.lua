@@ -31,10 +31,10 @@ else
     redis.call('ZREM', QUEUE, first)
   end
 end
-if Arg.if_gone == IfGone.reclaim then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
+if Arg.if_gone == IfGone.reclaim then redis.call('SET', FENCE, text(fence + 1), 'PX', Keep.fence_ms) end
 local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), Arg.result
 local held_text = text(held)
-redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', id,
+redis.pcall('XADD', EVENTS, 'MAXLEN', '~', Keep.events, '*', 'event', 'released', 'key', K, 'id', id,
             'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', Arg.reason, 'held', held_text)
 redis.pcall('HINCRBY', STATS, 'released', '1')
 count_time(STATS, 'h', held, held_text)

@@ -8,6 +8,7 @@
 #include "util/text/number.hpp"
 
 #include <algorithm>
+#include <tuple>
 
 namespace klock::redis {
 namespace {
@@ -44,6 +45,11 @@ Milliseconds waiter_life(Duration ttl) {
   return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
 }
 
+// A time from the server may be any number, and must not overflow an Instant.
+Milliseconds bounded(Milliseconds time) {
+  return std::clamp<Milliseconds>(time, {}, std::chrono::days(1));
+}
+
 std::string_view flag(bool is_set) {
   return is_set ? Flag::yes : Flag::no;
 }
@@ -67,7 +73,7 @@ ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix
       client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_), idle) {}
 
 ScriptCall ScriptSession::acquire_call(std::string_view how) {
-  const bool probe = always_probes_ || how != How::once;
+  const bool probe = always_probes_ || how != How::no_wait;
   revoked_ = last_unanswered_release(claim_);
   // A broken connection alerts the holder too, and the wait loop leaves it the shorter time that it then
   // needs.
@@ -101,7 +107,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
 }
 
 void ScriptSession::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
-  begun_ = enqueue ? How::enqueue : How::once;
+  begun_ = enqueue ? How::enqueue : How::no_wait;
   client_.begin(acquire_call(*begun_), deadline, interrupt);
 }
 
@@ -111,7 +117,7 @@ Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt
     // Busy means that we claimed the grant too late. We try again below, and our number keeps our place.
     if (!claimed || !std::holds_alternative<Busy>(*claimed)) return claimed;
   }
-  return take(enqueue ? How::enqueue : How::once, deadline, interrupt);
+  return take(enqueue ? How::enqueue : How::no_wait, deadline, interrupt);
 }
 
 Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Interrupt interrupt) {
@@ -132,16 +138,17 @@ Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Inte
       silent_ = false;
       return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
     }
-    if (answer->text_at(0) == "probe" && !std::exchange(always_probes_, true)) continue;
-    if (answer->text_at(0) == "completed" || answer->text_at(0) == "paused")
-      needs_cancel_ = !is_first || client_.sent_again();
-    KLOCK_TRY(attempt, parse_attempt(*answer, how));
+    KLOCK_TRY(reply, parse_acquire_reply(*answer, claim_, client_.sent_at()));
+    if (std::holds_alternative<ProbeReply>(reply) && !std::exchange(always_probes_, true)) continue;
+    if (std::holds_alternative<Attempt>(reply)) needs_cancel_ = !is_first || client_.sent_again();
+    const bool said_we_listen =
+        std::holds_alternative<BusyReply>(reply) && how == How::enqueue && could_listen;
+    KLOCK_TRY(attempt, on_reply(std::move(reply), how));
     if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
       if (auto enough = check_replicas(deadline, interrupt); !enough)
         return outcome_of<Attempt>(std::move(enough).error(), Interrupted{});
     // If we have just learnt that we may not subscribe, our entry in the queue wrongly says that we listen.
     // Run the script again to correct the entry.
-    const bool said_we_listen = answer->text_at(0) == "busy" && how == How::enqueue && could_listen;
     if (attempt && !(said_we_listen && !client_.can_listen())) return *std::move(attempt);
     if (!attempt && BootClock::now() >= deadline) return Unexpected(timeout_fault().error.error);
   }
@@ -163,59 +170,34 @@ Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
                "are they running and in sync? --wait-replicas asks for them");
 }
 
-// Interprets the reply of acquire.lua. nullopt: the reply took so long that too little of the lease is left
-// to start a command. The caller then runs the script again, which renews the lease.
-Result<std::optional<Attempt>> ScriptSession::parse_attempt(const Reply& answer, std::string_view how) {
-  const std::string_view word = answer.text_at(0);
-  if (word == "held" || word == "joined") {
-    const bool own = word == "held";
-    const Lease lease = own ? held(answer) : joined(answer);
-    if (lease.deadline <= BootClock::now() + (own ? claim_.ttl / 2 : Duration::zero())) return std::nullopt;
-    return Attempt(lease);
+// nullopt: the reply took so long that too little of the lease is left to start a command. The caller then
+// runs the script again, which renews the lease.
+Result<std::optional<Attempt>> ScriptSession::on_reply(AcquireReply reply, std::string_view how) {
+  if (auto* const hold = std::get_if<HoldReply>(&reply)) {
+    Lease& lease = hold->lease;
+    lease.acquired_at = BootClock::now();
+    holding_ = true;
+    fence_ = std::to_string(lease.fence);
+    if (lease.joined) std::tie(token_, hold_mode_) = std::tie(hold->token, hold->mode);
+    if (lease.deadline <= lease.acquired_at + (lease.joined ? Duration::zero() : claim_.ttl / 2))
+      return std::nullopt;
+    return Attempt(std::move(lease));
   }
-  if (word == "busy") return Attempt(busy(answer, how));
-  if (word == "forgotten") return Attempt(leave_time_to_reclaim());
-  if (word == "paused") return Attempt(Busy{.pause = parse_pause(answer.at(1))});
-  if (word == "completed")
-    return Attempt(Completed{parse_marker(claim_.once->key, answer.text_at(1), answer.number_at(2))});
-  if (word == "upgrade")
-    return asks_for_more(answer.text_at(1) == "shared" ? Mode::shared : Mode::slots, claim_.mode);
-  if (word == "slots") return other_slots(static_cast<std::size_t>(answer.number_at(1)), claim_.slots);
-  return failure(ErrorKind::protocol, "unexpected reply from the server");
+  if (auto* const taken = std::get_if<BusyReply>(&reply)) return Attempt(busy(std::move(*taken), how));
+  if (std::holds_alternative<ForgottenReply>(reply)) return Attempt(leave_time_to_reclaim());
+  if (auto* const attempt = std::get_if<Attempt>(&reply)) return std::move(*attempt);
+  return unknown_reply();  // The server asks for a probe that it has got.
 }
 
-Lease ScriptSession::held(const Reply& answer) {
-  fence_ = answer.text_at(1);
-  holding_ = true;
-  return Lease{.acquired_at = BootClock::now(),
-               .deadline = lease_deadline(client_.sent_at(), claim_.ttl),
-               .fence = static_cast<std::uint64_t>(answer.number_at(1)),
-               .fence_restarted = answer.text_at(2) == "restarted"};
-}
-
-Lease ScriptSession::joined(const Reply& answer) {
-  fence_ = answer.text_at(1);
-  token_ = answer.text_at(3);
-  hold_mode_ = answer.text_at(4);
-  holding_ = true;
-  return Lease{BootClock::now(), lease_deadline(client_.sent_at(), Milliseconds(answer.number_at(2))),
-               static_cast<std::uint64_t>(answer.number_at(1)), true, Token{token_}.id()};
-}
-
-Busy ScriptSession::busy(const Reply& answer, std::string_view how) {
+Busy ScriptSession::busy(BusyReply reply, std::string_view how) {
   holding_ = false;
-  const std::int64_t pttl = answer.number_at(3);
-  Occupant holder = parse_occupant(keys_.key, answer.at(4), pttl);
-  Busy result;
-  result.cooldown = holder.holder.cooldown;
-  result.holder = std::move(holder.holder);
-  result.ahead = static_cast<std::size_t>(std::max<std::int64_t>(answer.number_at(2), 0));
-  result.full = answer.text_at(5) == "full";
-  if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
+  Busy result{.cooldown = reply.occupant.holder.cooldown, .ahead = reply.ahead, .full = reply.is_full};
+  result.holder = std::move(reply.occupant.holder);
+  if (how == How::enqueue && !result.full) number_ = reply.number;
   reclaim_end_ = claim_.reclaim && how == How::enqueue && !result.full ? k_never : Instant();
-  result.retry_at = when_to_poll(result, holder.lacks_pubsub, pttl);
-  if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
-    result.retry_at = std::min(result.retry_at, BootClock::now() + Milliseconds(answer_in) + k_slack);
+  result.retry_at = when_to_poll(result, reply.occupant.lacks_pubsub, reply.wait);
+  if (reply.answer_due > Milliseconds())
+    result.retry_at = std::min(result.retry_at, BootClock::now() + bounded(reply.answer_due) + k_slack);
   if (!client_.can_listen()) result.why_polling = "the server does not let us subscribe";
   return result;
 }
@@ -227,19 +209,19 @@ Busy ScriptSession::leave_time_to_reclaim() {
   return {.retry_at = now + k_own_poll, .reclaim_end = reclaim_end_};
 }
 
-Instant ScriptSession::when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const {
+Instant ScriptSession::when_to_poll(const Busy& busy, bool lacks_pubsub, Milliseconds free_in) const {
   const Instant now = BootClock::now();
-  if (pttl == 0) return now + Milliseconds(2);
+  if (free_in == Milliseconds()) return now + Milliseconds(2);
   const bool head = busy.ahead == 0;
   // Each poll refreshes our entry in the queue, and only a poll shows that the server has forgotten the
   // queue.
   Milliseconds wait = k_longest_sleep;
-  if (pttl > 0) {
+  if (free_in > Milliseconds()) {
     const auto step =
         head ? k_slack
              : std::min<Milliseconds>(k_step * static_cast<int>(std::min<std::size_t>(busy.ahead, 100) + 1),
                                       k_longest_step);
-    wait = std::min(wait, Milliseconds(std::min<std::int64_t>(pttl, 86'400'000)) + step);
+    wait = std::min(wait, bounded(free_in) + step);
   }
   if (client_.may_change())
     wait = std::min(wait, std::max(whole(renewal_interval(claim_.ttl)), k_shortest_watch));
@@ -301,9 +283,8 @@ Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
     }
     const std::string_view words = *message;
     if (words.starts_with("next ")) {
-      const auto wait =
-          std::clamp<std::int64_t>(leading_number<std::int64_t>(words.substr(5)), 0, 86'400'000);
-      poll_at_ = std::min<Instant>(poll_at_, BootClock::now() + Milliseconds(wait) + k_slack);
+      const Milliseconds wait(leading_number<std::int64_t>(words.substr(5)));
+      poll_at_ = std::min<Instant>(poll_at_, BootClock::now() + bounded(wait) + k_slack);
       continue;
     }
     granted_ = !holding_ && words == "grant";
@@ -357,31 +338,13 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
     if (!sleep_until(again, interrupt)) return Renewal(Interrupted{});
     answer = client_.call(renew_call(ttl), deadline, interrupt);
   }
-  for (int tries = 0; tries < k_tries_to_shorten && answer && !answer->text_at(4).empty(); ++tries) {
-    const std::string end(answer->text_at(4));
-    answer = client_.call(renew_call(ttl, end), deadline, interrupt);
+  for (int tries = 0; answer; ++tries) {
+    KLOCK_TRY(reply, parse_renew_reply(*answer, keys_.key, Token{token_}.id(), client_.sent_at()));
+    if (!std::holds_alternative<Renewed>(reply.renewal) && ttl != k_confirm_only) loss_told_ = true;
+    if (reply.end_to_shorten.empty() || tries == k_tries_to_shorten) return std::move(reply.renewal);
+    answer = client_.call(renew_call(ttl, reply.end_to_shorten), deadline, interrupt);
   }
-  if (!answer) return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});
-  auto outcome = renewal(*answer);
-  const bool confirmed = outcome && std::holds_alternative<Renewed>(*outcome);
-  if (outcome && !confirmed && ttl != k_confirm_only) loss_told_ = true;
-  return outcome;
-}
-
-Result<Renewal> ScriptSession::renewal(const Reply& answer) {
-  const std::string_view word = answer.text_at(0);
-  std::optional<StopRequest> request;
-  const bool joined = answer.text_at(3) == "joined";  // if so, the hold's id is not that of our token
-  if (auto stored = parse_request(answer.text_at(1)); stored && (joined || stored->id == Token{token_}.id()))
-    request = std::move(stored->request);
-  if (word == "renewed" || word == "reclaimed")
-    return Renewal(Renewed{lease_deadline(client_.sent_at(), Milliseconds(answer.number_at(2))),
-                           std::move(request), word == "reclaimed", joined});
-  if (word == "gone") return Renewal(Gone{std::move(request)});
-  if (word == "not_mine")
-    return Renewal(
-        NotMine{parse_occupant(keys_.key, answer.at(3), answer.number_at(2)).holder, std::move(request)});
-  return failure(ErrorKind::protocol, "unexpected reply from the server");
+  return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});
 }
 
 Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
@@ -414,27 +377,25 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   // delay the search for its successor.
   const Instant until =
       client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
-  Io<Reply> reply = client_.call_in_order(call, until, interrupt);
-  if (client_.sent_at() >= begun && (!reply || client_.sent_again())) note_unanswered_release(claim_, begun);
-  KLOCK_TRY(answer, std::move(reply));
-  if (answer.text_at(0) == "asked") {
+  Io<Reply> answer = client_.call_in_order(call, until, interrupt);
+  if (client_.sent_at() >= begun && (!answer || client_.sent_again())) note_unanswered_release(claim_, begun);
+  KLOCK_CHECK(answer);
+  auto [result, is_asked, is_unlogged, untidy] = parse_release_reply(*answer);
+  if (is_asked) {
     const auto stands = [&]() -> Io<bool> {
       KLOCK_TRY(state, client_.call(renew_call(k_confirm_only), deadline, interrupt));
-      return state.text_at(0) == "renewed";
+      const auto reply = parse_renew_reply(state, keys_.key, {}, client_.sent_at());
+      return reply && std::holds_alternative<Renewed>(reply->renewal);
     };
     return await_end(stands, deadline, interrupt);
   }
-  JobRecords{client_, keys_.jobs, std::min(deadline, BootClock::now() + k_tidy_time), interrupt}.tidy(
-      answer.text_at(3));
-  ReleaseResult result;
-  if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
-  result.reclaimed = answer.text_at(2) == "reclaimed";
-  // If the release was sent twice, the first copy may have ended the hold. So "gone" and "not_mine" mean a
-  // loss only after a single try.
-  if (answer.text_at(0) == "done") return result;
+  JobRecords{client_, keys_.jobs, std::min(deadline, BootClock::now() + k_tidy_time), interrupt}.tidy(untidy);
+  if (result.status == Released::done) return result;
+  // If the release was sent twice, the first copy may have ended the hold. So a missing hold means a loss
+  // only after a single try.
   result.is_assumed = retry || client_.sent_again();
-  if (!result.is_assumed) result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
-  is_loss_unlogged_ = !result.is_assumed && answer.text_at(2) == "unlogged";
+  if (result.is_assumed) result.status = Released::done;
+  is_loss_unlogged_ = !result.is_assumed && is_unlogged;
   return result;
 }
 

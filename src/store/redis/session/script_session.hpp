@@ -6,7 +6,7 @@
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
 #include "store/redis/schema/keys.hpp"
-#include "store/redis/schema/record.hpp"
+#include "store/redis/schema/script_replies.hpp"
 
 #include <optional>
 #include <string>
@@ -66,13 +66,10 @@ class ScriptSession final : public Hold {
   bool has_joined() const { return token_ != claim_.token.value; }
   Result<Attempt> take(std::string_view how, Instant deadline, Interrupt interrupt);
   Io<void> check_replicas(Instant deadline, Interrupt interrupt);
-  Result<std::optional<Attempt>> parse_attempt(const Reply& answer, std::string_view how);
-  Lease held(const Reply& answer);
-  Lease joined(const Reply& answer);
-  Busy busy(const Reply& answer, std::string_view how);
+  Result<std::optional<Attempt>> on_reply(AcquireReply reply, std::string_view how);
+  Busy busy(BusyReply reply, std::string_view how);
   Busy leave_time_to_reclaim();
-  Instant when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
-  Result<Renewal> renewal(const Reply& answer);
+  Instant when_to_poll(const Busy& busy, bool lacks_pubsub, Milliseconds free_in) const;
   Io<ReleaseResult> release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt);
   void try_release(const HoldEnd& end, Instant deadline);
   Result<Wake> await_as_holder(Instant until, Interrupt interrupt);
@@ -99,7 +96,7 @@ class ScriptSession final : public Hold {
   bool one_of_several_ = false;  // part of a Redlock; see vote()
   bool adds_ = false;            // renew() and release() add a missing hold; see assume_hold()
   bool silent_ = false;          // the release is not logged
-  // Whether an attempt with How::once sends a probe (role_check.hpp), as all other attempts do. It becomes
+  // Whether an attempt with How::no_wait sends a probe (role_check.hpp), as all other attempts do. It becomes
   // true when the script asks for a probe.
   bool always_probes_;
   std::optional<std::string_view> begun_;

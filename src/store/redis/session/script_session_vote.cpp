@@ -36,7 +36,7 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
       .token = token_, .fence = fence_, .waited = time, .ttl = ttl_, .job = job_start_};
   auto answer = client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt);
   if (!answer) return error_of(std::move(answer).error());
-  return answer->text_at(0) == "done";
+  return is_settled(*answer);
 }
 
 Result<Released> ScriptSession::return_vote(Instant deadline, Interrupt interrupt) {

@@ -51,7 +51,7 @@ void add_counts(const Event& event, const std::string& key, std::int64_t longest
 }
 
 void add_entry(const Event& event, const std::string& key, Pipeline& out) {
-  std::vector<std::string> words{"XADD", key, "MAXLEN", "~", "10000", "*"};
+  std::vector<std::string> words{"XADD", key, "MAXLEN", "~", std::string(Keep::events), "*"};
   const auto add = [&](const char* name, std::string_view value) {
     if (!value.empty()) words.insert(words.end(), {name, std::string(value)});
   };

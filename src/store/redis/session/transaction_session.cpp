@@ -14,7 +14,6 @@ constexpr auto k_poll = Milliseconds(200);
 constexpr std::uint64_t k_poll_spread = 100;  // random extra ms, so that waiters poll at different times
 // The hash of holders outlives the lease by this long, like `after` in scripts/base.lua.
 constexpr auto k_after = Milliseconds(3'600'000);
-constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
 constexpr const char* k_last_byte = "4095";  // offset of the last byte read; a foreign value may be huge
@@ -190,7 +189,7 @@ Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string&
   out.add({"DEL", keys_.holders});
   out.add({"HDEL", keys_.requests, claim_.token.id()});
   out.add({"HDEL", keys_.waiters, claim_.token.value});
-  out.add({"SET", keys_.fence, fence, "PX", k_fence_life});
+  out.add({"SET", keys_.fence, fence, "PX", Keep::fence_ms});
   out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(new_entry(seen, fence))});
   out.add({"PEXPIRE", keys_.holders, text(ttl + k_after)});
   return out;
@@ -455,7 +454,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     out.add({"SET", keys_.fence,
              std::to_string(
                  std::max(last_fence(seen.fence).value_or(0), leading_number<std::int64_t>(fence_)) + 1),
-             "PX", k_fence_life});
+             "PX", Keep::fence_ms});
   if (is_of_another()) ask();
   return out;
 }

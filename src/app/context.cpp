@@ -44,6 +44,18 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
 
 }  // namespace
 
+void Context::tell(const std::string& name, const std::string& what, const std::string& hint) const {
+  say.tell(about(name, what, store->describe(), hint));
+}
+
+void Context::explain(const std::string& name, const std::string& what, const std::string& hint) const {
+  if (say.verbose()) say.explain(about(name, what, store->describe(), hint));
+}
+
+int Context::fail(const std::string& name, const Error& error) const {
+  return report_failure(say, name, store->describe(), error);
+}
+
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
   KLOCK_TRY(settings, load_settings(flags, subcommand));
   Context context;
@@ -57,9 +69,8 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (const auto* const local = std::get_if<LocalUrl>(&settings.url);
       local != nullptr && subcommand != "flock")
     if (const std::string warning = warning_of_sandbox(local->directory); !warning.empty())
-      context.say.tell(
-          about({}, warning, context.store->describe(),
-                "use the default store, and let the service write to the host's /run/lock/klock.all"));
+      context.tell({}, warning,
+                   "use the default store, and let the service write to the host's /run/lock/klock.all");
   context.settings = std::move(settings);
   return context;
 }
@@ -94,30 +105,24 @@ int report_failure(const RawValues& flags, const std::string& name, const Error&
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why) {
   static bool told = false;
   if (why.empty() || std::exchange(told, true)) return;
-  context.say.tell(about(name, "the lock is held, but its details could not be written: " + why,
-                         context.store->describe(), "free some disk space there"));
+  context.tell(name, "the lock is held, but its details could not be written: " + why,
+               "free some disk space there");
 }
 
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
   tell_unwritten(context, name, lease.unwritten);
-  if (lease.gap) context.say.tell(about(name, *lease.gap, context.store->describe()));
+  if (lease.gap) context.tell(name, lease.gap->what, lease.gap->hint);
   if (lease.fence_restarted)
-    context.say.tell(
-        about(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),
-              context.store->describe(), "reset every resource that has seen a higher fence"));
+    context.tell(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),
+                 "reset every resource that has seen a higher fence");
 }
 
 void tell_nothing_found(const Context& context, const std::string& name, const std::string& what) {
-  if (context.say.verbose() || isatty(STDOUT_FILENO) == 1)
-    context.say.tell(about(name, what, context.store->describe(), {}));
+  if (context.say.verbose() || isatty(STDOUT_FILENO) == 1) context.tell(name, what);
 }
 
 Result<std::string> setup_sql(const Context& context) {
   return setup_sql(context.settings.url);
-}
-
-Instant store_deadline(const Settings& settings) {
-  return BootClock::now() + settings.store_timeout.value;
 }
 
 Result<int> stop_signal(const Settings& settings) {

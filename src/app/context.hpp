@@ -20,6 +20,14 @@ struct Context {
   Messenger say{0};
   std::unique_ptr<LockStore> store;
   SettingsList settings_list = {};
+
+  // These print "NAME: what (store); hint" through `say`; explain() does so only with -v.
+  void tell(const std::string& name, const std::string& what, const std::string& hint = {}) const;
+  void explain(const std::string& name, const std::string& what, const std::string& hint = {}) const;
+  // Like report_failure(), for an error that concerns the store.
+  int fail(const std::string& name, const Error& error) const;
+  // For one request to the store that is sent now.
+  Instant deadline() const { return BootClock::now() + settings.store_timeout.value; }
 };
 
 // Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
@@ -49,9 +57,6 @@ int report_failure(const RawValues& flags, const std::string& name, const Error&
 // For an empty result: prints the message `what` and names the store, because an empty answer may only mean
 // that the wrong store was asked. Prints only if standard output is a terminal, or with -v.
 void tell_nothing_found(const Context& context, const std::string& name, const std::string& what);
-
-// The deadline for one request to the store that is sent now.
-Instant store_deadline(const Settings& settings);
 
 // Returns the signal number of --signal. Errors: usage if a bad value came from an option, else config.
 Result<int> stop_signal(const Settings& settings);

@@ -62,7 +62,8 @@ class ShellAcquisition {
                                {claim_}, [&] { return acquire(interrupts.interrupt()); }));
     const auto* lease = std::get_if<Lease>(&acquisition);
     if (lease == nullptr) return not_acquired(acquisition);
-    if (fallback_policy_.is_locked()) explain("acquired, fence " + std::to_string(lease->fence));
+    if (fallback_policy_.is_locked())
+      context().explain(name(), "acquired, fence " + std::to_string(lease->fence));
     tell_flaws(context(), name(), *lease);
     if (shell_.has_ended()) {
       release(*lease);
@@ -118,7 +119,7 @@ class ShellAcquisition {
       if (pool_) return pool_->is_overdue(context(), claim_.mode, overdue_, busy);
       return overdue_.check(context(), claim_, busy, interrupt);
     };
-    WaitProgress progress(context().say, request_.name, context().store->describe(), begun);
+    WaitProgress progress(context(), request_.name, begun);
     const WaitObserver observer = [&](const Busy& busy) { return std::min(progress(busy), shell_.look()); };
     return acquire_with_legacy_keys(
         *context().store, {&claim_, 1}, policy, interrupt,
@@ -169,7 +170,7 @@ class ShellAcquisition {
       return {busy_status()};
     }
     if (!shell_.has_ended()) return report_interruption(context(), request_.name, signals_);
-    explain("the shell ended while klock waited");
+    context().explain(name(), "the shell ended while klock waited");
     return interruption(SIGHUP);
   }
 
@@ -183,7 +184,8 @@ class ShellAcquisition {
     }
     KLOCK_CHECK(tell_shell(lease));
     KLOCK_CHECK(keeper->confirm());
-    explain("the hold ends with process " + std::to_string(shell_.pid()) + " (" + claim_.who.program + ")");
+    context().explain(name(), "the hold ends with process " + std::to_string(shell_.pid()) + " (" +
+                                  claim_.who.program + ")");
     tell_person(lease);
     return ExitResult{k_exit_ok};
   }
@@ -196,9 +198,7 @@ class ShellAcquisition {
     });
   }
 
-  void tell(const std::string& what, const std::string& hint) const {
-    context().say.tell(about(name(), what, context().store->describe(), hint));
-  }
+  void tell(const std::string& what, const std::string& hint) const { context().tell(name(), what, hint); }
 
   void release(const Lease& lease, const std::string& why = {}) {
     const Instant limit = std::min(lease.deadline, BootClock::now() + k_local_release);
@@ -268,10 +268,6 @@ class ShellAcquisition {
         .count();
   }
 
-  void explain(const std::string& what) const {
-    context().say.explain(about(name(), what, context().store->describe(), {}));
-  }
-
   const AcquireRequest& request_;
   const Settings& settings_;
   SignalReader& signals_;
@@ -308,8 +304,7 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!context) return fail(context.error());
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
-  if (end) return *end;
-  return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};
+  return end ? *end : ExitResult{acquisition.context().fail(request.name, end.error())};
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ namespace klock {
 namespace {
 
 Result<int> check_hold(const ScriptHold& held) {
-  KLOCK_TRY(renewal, held.hold->confirm(store_deadline(held.context.settings), {}));
+  KLOCK_TRY(renewal, held.hold->confirm(held.context.deadline(), {}));
   const auto* confirmed = std::get_if<Renewed>(&renewal);
   if (confirmed == nullptr) return held.refuse_quietly(why_over(renewal));
   // After a stop request the lock can be lost at any moment.

@@ -107,8 +107,8 @@ int doctor(const DoctorRequest& request) {
     const Status written = setup_sql(*context).and_then(write_stdout);
     return written ? k_exit_ok : report_failure(context->say, "doctor", {}, written.error());
   }
-  auto findings = context->store->diagnostics().examine(settings.ttl.value, store_deadline(settings), {});
-  if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
+  auto findings = context->store->diagnostics().examine(settings.ttl.value, context->deadline(), {});
+  if (!findings) return context->fail("doctor", findings.error());
   if (context->store->capabilities().host_only)
     findings->insert(findings->begin(),
                      {Severity::ok, "store", context->store->describe() + ", this host only"});

@@ -85,7 +85,7 @@ int each(const EachRequest& request) {
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
   const auto end = perform_call(request, *context);
-  if (!end) return report_failure(context->say, request.name, context->store->describe(), end.error());
+  if (!end) return context->fail(request.name, end.error());
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

@@ -76,8 +76,7 @@ class Flock {
  private:
   ExitResult report_if_failed(const Result<ExitResult>& end) const {
     if (end) return *end;
-    const Context& failed = fallback_ ? fallback_->context() : context_;
-    return {report_failure(context_.say, request_.name, failed.store->describe(), end.error())};
+    return {(fallback_ ? fallback_->context() : context_).fail(request_.name, end.error())};
   }
 
   // For an invocation without a command: forks a child that takes both locks and becomes the keeper, and
@@ -141,13 +140,13 @@ class Flock {
     const LockName lock{name, context_.settings.prefix.value + name};
     const KeptConnection connection(*context_.store);
     for (Backoff pauses(k_time_to_yield, std::chrono::seconds(1)); BootClock::now() < limit;) {
-      const auto state = context_.store->inspect(lock, store_deadline(context_.settings), {});
+      const auto state = context_.store->inspect(lock, context_.deadline(), {});
       if (state && (state->pause ? !ready_ || request_.wait : state->occupancy != Occupancy::cooldown))
         return;
       // An outage does not end a pause. A user who may not inspect has to ask by an attempt.
       const bool is_refused = !state && !is_transient(state.error().kind);
-      const Instant again = is_refused ? store_deadline(context_.settings) : BootClock::now() + pauses.next();
-      const Instant earliest = connection.rest(store_deadline(context_.settings), {});
+      const Instant again = is_refused ? context_.deadline() : BootClock::now() + pauses.next();
+      const Instant earliest = connection.rest(context_.deadline(), {});
       sleep_until(std::min(limit, std::max(again, earliest)), {});
       if (is_refused) return;
     }
@@ -201,7 +200,7 @@ class Flock {
       policy.is_overdue = [&](Busy& busy) { return overdue.check(context, claim, busy, interrupt); };
       fallback.observe(policy);
       invocation.fit(policy);
-      WaitProgress waiting(context.say, lock.name, context.store->describe(), BootClock::now());
+      WaitProgress waiting(context, lock.name, BootClock::now());
       attempts = invocation.acquire(*context.store, claim);
       return acquire(*attempts, policy, interrupt, std::ref(waiting));
     };
@@ -216,7 +215,7 @@ class Flock {
     lock.hold = attempts->take_hold();
     lock.lease = std::get<Lease>(acquisition);
     auto kept = keep(invocation, lock, claim);
-    if (!kept) static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
+    if (!kept) static_cast<void>(lock.hold->release({}, context_.deadline(), {}));
     // On this host alone the file's lock does the excluding, so the line can do without a keeper.
     if (!kept && !invocation.is_host_only()) return kept;
     tell_time_to_lock(request_, begun_);

@@ -53,7 +53,7 @@ class ForcedRelease {
   // Chooses between the lock and its legacy lock. If both are held, chooses the legacy lock only if --id
   // names one of its holders.
   Result<LockState> choose_spelling() {
-    KLOCK_TRY(states, inspect_with_legacy(store_, lock_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(states, inspect_with_legacy(store_, lock_, context_.deadline(), {}));
     const std::vector<Holder>& last = states.back().holders;
     const auto is_named = [&](const Holder& holder) { return holder.id == request_.id; };
     LockState& state = std::any_of(last.begin(), last.end(), is_named) ? states.back() : states.front();
@@ -67,7 +67,7 @@ class ForcedRelease {
   Result<LockState> choose_lock() {
     KLOCK_TRY(state, choose_spelling());
     if (request_.key || state.occupancy != Occupancy::free) return state;
-    KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(context_.settings), Interrupt{}));
+    KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), Interrupt{}));
     if (others.empty()) return state;
     KLOCK_TRY(other, only_one_of(others));
     lock_ = std::move(other);
@@ -172,9 +172,9 @@ class ForcedRelease {
       else
         tell_outcome(result->outcome, holder);
       if (const Status& woken = result->woken; !woken)
-        context_.say.explain(about(
-            request_.name, "removed, but the other program's waiters were not woken: " + woken.error().what,
-            store_.describe(), woken.error().hint));
+        context_.explain(request_.name,
+                         "removed, but the other program's waiters were not woken: " + woken.error().what,
+                         woken.error().hint);
     }
     return asked;
   }
@@ -233,7 +233,7 @@ class ForcedRelease {
     return several_ && !holder.id.empty() ? "id " + holder.id + ": " : std::string();
   }
   void tell(const std::string& what, const std::string& hint) const {
-    context_.say.tell(about(request_.name, what, store_.describe(), hint));
+    context_.tell(request_.name, what, hint);
   }
   void no(const std::string& what, const std::string& hint) {
     tell(what, hint);
@@ -256,9 +256,7 @@ class ForcedRelease {
 int force_release(const ForceReleaseRequest& request) {
   const auto context = open_context(request.flags, "force-release");
   if (!context) return report_failure(request.flags, request.name, context.error());
-  const auto fail = [&](const Error& error) {
-    return report_failure(context->say, request.name, context->store->describe(), error);
-  };
+  const auto fail = [&](const Error& error) { return context->fail(request.name, error); };
   auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   if (request.now && request.stale)

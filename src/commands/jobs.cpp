@@ -22,14 +22,13 @@ namespace {
 Result<int> forget_job(const Context& context, const std::string& name) {
   const KeptConnection connection(*context.store);
   KLOCK_TRY(job, job_named(context, name, {}));
-  auto forgotten = context.store->facets().jobs->forget_job(job.lock.name, store_deadline(context.settings));
-  if (const auto state = context.store->inspect(job.lock, store_deadline(context.settings), {});
-      state && state->pause)
+  auto forgotten = context.store->facets().jobs->forget_job(job.lock.name, context.deadline());
+  if (const auto state = context.store->inspect(job.lock, context.deadline(), {}); state && state->pause)
     JobWriter(context, Duration::max())
         .note_pause(job.lock, rest_of_pause(context, job.lock, *state->pause).value_or(k_job_life));
   KLOCK_TRY(was_there, std::move(forgotten));
   if (was_there) return k_exit_ok;
-  context.say.tell(about(name, "there is no such job", context.store->describe(), "'klock jobs' lists them"));
+  context.tell(name, "there is no such job", "'klock jobs' lists them");
   return k_exit_no;
 }
 
@@ -79,7 +78,7 @@ Result<int> show_jobs(const Context& context, const JobsRequest& request) {
   KLOCK_CHECK(write_stdout(text));
   for (const JobStatus& job : found)
     if (job.pause && request.what == JobsRequest::What::table && isatty(STDOUT_FILENO) != 0)
-      context.say.tell(about(job.name, describe_pause(*job.pause), context.store->describe(), {}));
+      context.tell(job.name, describe_pause(*job.pause));
   return request.what == JobsRequest::What::check && !text.empty() ? k_exit_no : k_exit_ok;
 }
 
@@ -91,7 +90,7 @@ int jobs(const JobsRequest& request) {
   const auto status = request.what == JobsRequest::What::forget
                           ? forget_job(*context, request.patterns.front())
                           : show_jobs(*context, request);
-  return status ? *status : report_failure(context->say, "jobs", context->store->describe(), status.error());
+  return status ? *status : context->fail("jobs", status.error());
 }
 
 }  // namespace klock

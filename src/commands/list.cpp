@@ -19,9 +19,9 @@ constexpr std::size_t k_longest_shown = 800;
 
 Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
   const KeptConnection connection(*context.store);
-  KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
+  KLOCK_TRY(states, context.store->list(pattern, context.deadline(), {}));
   if (const auto of_files = file_pattern_for(pattern)) {
-    KLOCK_TRY(files, context.store->list(*of_files, store_deadline(context.settings), {}));
+    KLOCK_TRY(files, context.store->list(*of_files, context.deadline(), {}));
     for (LockState& file : files) states.push_back(std::move(file));
   }
   return states;
@@ -46,8 +46,7 @@ std::size_t keep_older(std::vector<LockState>& states, Duration age) {
 void tell_unknown(const Context& context, std::size_t count) {
   if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
   const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";
-  context.say.tell(about("list", holds + " of unknown age left out", context.store->describe(),
-                         "see them with klock list"));
+  context.tell("list", holds + " of unknown age left out", "see them with klock list");
 }
 
 }  // namespace
@@ -57,8 +56,7 @@ int list(const ListRequest& request) {
   if (!context) return report_failure(request.flags, "list", context.error());
   allow_stale_reads(*context, "list");
   auto states = list_matching(*context, request.pattern);
-  const std::string where = context->store->describe();
-  if (!states) return report_failure(context->say, "list", where, states.error());
+  if (!states) return context->fail("list", states.error());
   if (request.older_than) tell_unknown(*context, keep_older(*states, *request.older_than));
   if (states->empty() && !request.json && !request.names_only)
     tell_nothing_found(*context, request.pattern,
@@ -70,7 +68,7 @@ int list(const ListRequest& request) {
     for (const LockState& state : *states)
       text += terminal_safe(first_bytes(state.lock.name, k_longest_shown)) + "\n";
   else
-    text = request.json ? status_json(*states, where) : list_text(*states);
+    text = request.json ? status_json(*states, context->store->describe()) : list_text(*states);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "list", {}, written.error());
   return k_exit_ok;

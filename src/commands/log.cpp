@@ -36,8 +36,8 @@ class Log {
     KLOCK_TRY(events, next());
     // A busy store's log is always full, so a script that gets events is not told each time.
     if (is_full_ && request_.since_ms == 0 && (events.empty() || isatty(STDERR_FILENO) == 1))
-      context_.say.tell(about({}, "the log is full, and may have dropped older events",
-                              context_.store->describe(), "--audit-file keeps all events"));
+      context_.tell({}, "the log is full, and may have dropped older events",
+                    "--audit-file keeps all events");
     if (events.empty() && !request_.json)
       tell_nothing_found(context_, request_.pattern, "no events found" + period());
     if (request_.timeline)
@@ -46,7 +46,7 @@ class Log {
     KLOCK_CHECK(print(events));
     context_.settings_list.show();
     while (request_.follow && (now <= request_.until_ms || away_)) {
-      const Instant earliest = connection->rest(store_deadline(context_.settings), {});
+      const Instant earliest = connection->rest(context_.deadline(), {});
       sleep_until(std::max(earliest, BootClock::now() + k_follow_pause), {});
       now = wall_ms();
       KLOCK_CHECK(follow());
@@ -56,11 +56,10 @@ class Log {
 
  private:
   Result<std::vector<Event>> next() {
-    KLOCK_TRY(page, context_.store->history().events(query_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(page, context_.store->history().events(query_, context_.deadline(), {}));
     if (page.may_be_cut && read_until_ms_ > 0)
-      context_.say.tell(
-          about({}, "the log is full, and may have dropped events since " + local_time(read_until_ms_),
-                context_.store->describe(), "--audit-file keeps all events"));
+      context_.tell({}, "the log is full, and may have dropped events since " + local_time(read_until_ms_),
+                    "--audit-file keeps all events");
     is_full_ = page.may_be_cut;
     read_until_ms_ = wall_ms();
     query_.position = page.position;
@@ -91,13 +90,11 @@ class Log {
   Status follow() {
     auto more = next();
     if (!more && is_transient(more.error().kind)) {
-      if (!std::exchange(away_, true))
-        context_.say.tell(about({}, more.error().what, context_.store->describe(), "trying again"));
+      if (!std::exchange(away_, true)) context_.tell({}, more.error().what, "trying again");
       return {};
     }
     if (!more) return Unexpected(std::move(more).error());
-    if (std::exchange(away_, false))
-      context_.say.tell(about({}, "the store answers again", context_.store->describe(), {}));
+    if (std::exchange(away_, false)) context_.tell({}, "the store answers again");
     return print(*more);
   }
 
@@ -141,8 +138,7 @@ int log(const LogRequest& request) {
   const auto context = open_context(request.flags, "log");
   if (!context) return report_failure(request.flags, {}, context.error());
   allow_stale_reads(*context, {});
-  if (const auto shown = Log(request, *context).show(); !shown)
-    return report_failure(context->say, {}, context->store->describe(), shown.error());
+  if (const auto shown = Log(request, *context).show(); !shown) return context->fail({}, shown.error());
   return k_exit_ok;
 }
 

@@ -14,9 +14,9 @@ namespace {
 
 Result<std::optional<Marker>> find_marker(const Context& context, const LockName& lock, const Once& work) {
   KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(marker, markers->marker(lock, work.key, store_deadline(context.settings)));
+  KLOCK_TRY(marker, markers->marker(lock, work.key, context.deadline()));
   if (marker) return marker;
-  return legacy_marker(*context.store, lock, work, store_deadline(context.settings));
+  return legacy_marker(*context.store, lock, work, context.deadline());
 }
 
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
@@ -37,8 +37,8 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
   KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(cleared, markers->clear_marker(lock, work.key, store_deadline(context.settings)));
-  KLOCK_TRY(old, clear_legacy_marker(*context.store, lock, work, store_deadline(context.settings)));
+  KLOCK_TRY(cleared, markers->clear_marker(lock, work.key, context.deadline()));
+  KLOCK_TRY(old, clear_legacy_marker(*context.store, lock, work, context.deadline()));
   cleared = cleared || old;
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : k_exit_no;
@@ -51,8 +51,7 @@ int once(const OnceRequest& request) {
   if (!context) return report_failure(request.flags, request.name, context.error());
   const KeptConnection connection(*context->store);
   const auto status = act(request, *context);
-  return status ? *status
-                : report_failure(context->say, request.name, context->store->describe(), status.error());
+  return status ? *status : context->fail(request.name, status.error());
 }
 
 }  // namespace klock

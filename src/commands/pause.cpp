@@ -56,21 +56,17 @@ class PauseChange {
 
  private:
   bool resumes() const { return request_.time == Duration::zero(); }
-  Instant deadline() const { return store_deadline(context_.settings); }
   bool is_done(const NamedJob& job) const {
     return std::ranges::count(done_, job.lock.key, &LockName::key) > 0;
   }
 
-  void tell(const std::string& name, const std::string& what, const std::string& hint) const {
-    context_.say.tell(about(name, what, context_.store->describe(), hint));
-  }
   void refuse(const std::string& what, const std::string& hint) {
-    tell(subject_, what, hint);
+    context_.tell(subject_, what, hint);
     status_ = k_exit_no;
   }
 
   Result<std::optional<Pause>> pause_of(const NamedJob& job) const {
-    KLOCK_TRY(state, context_.store->inspect(job.lock, deadline(), {}));
+    KLOCK_TRY(state, context_.store->inspect(job.lock, context_.deadline(), {}));
     return std::move(state.pause);
   }
 
@@ -93,7 +89,7 @@ class PauseChange {
     const Claim claim{.lock = job.lock, .token = {random_hex128().value_or("")}, .who = who_};
     Event event = event_of(resumes() ? EventKind::resumed : EventKind::paused, claim);
     if (!resumes()) event.reason = "for " + human_duration(std::chrono::ceil<Milliseconds>(request_.time));
-    static_cast<void>(context_.store->history().record(event, deadline(), {}));
+    static_cast<void>(context_.store->history().record(event, context_.deadline(), {}));
     if (!job.has_other_key) writer_.note_pause(job.lock, request_.time);
   }
 
@@ -107,14 +103,14 @@ class PauseChange {
         who = earlier->who;
       }
     }
-    KLOCK_CHECK(context_.store->facets().jobs->pause(job.lock, who, request_.time, deadline()));
+    KLOCK_CHECK(context_.store->facets().jobs->pause(job.lock, who, request_.time, context_.deadline()));
     record_change(job);
     return {};
   }
 
   // What a pause leaves as it is.
   std::string limits_of_pause(const NamedJob& job) const {
-    const auto state = context_.store->inspect(job.lock, deadline(), {});
+    const auto state = context_.store->inspect(job.lock, context_.deadline(), {});
     if (state && state->occupancy == Occupancy::held)
       return "its holder goes on, unless you use 'klock force-release'";
     return job.has_run ? "" : "no run of this name is recorded";
@@ -129,8 +125,9 @@ class PauseChange {
     }
     const bool is_per_user = is_default_store(context_);
     if (is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
-      tell(subject_, "paused until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
-           selection.is_pattern ? "" : limits_of_pause(selection.jobs.front()));
+      context_.tell(subject_,
+                    "paused until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
+                    selection.is_pattern ? "" : limits_of_pause(selection.jobs.front()));
     return {};
   }
 
@@ -141,11 +138,12 @@ class PauseChange {
       KLOCK_TRY(pause, pause_of(job));
       if (!pause) return false;
       if (!is_by_pattern(*pause)) {
-        tell(shown_job_name(job.lock.name), "stays " + describe_pause(*pause), "resume it by its name");
+        context_.tell(shown_job_name(job.lock.name), "stays " + describe_pause(*pause),
+                      "resume it by its name");
         return true;
       }
     }
-    KLOCK_TRY(was_paused, context_.store->facets().jobs->resume(job.lock, deadline()));
+    KLOCK_TRY(was_paused, context_.store->facets().jobs->resume(job.lock, context_.deadline()));
     if (!was_paused) return false;
     record_change(job);
     add_done(job, selection);
@@ -183,8 +181,7 @@ int change_pause(const PauseRequest& request, const char* subcommand) {
   const KeptConnection connection(*context->store);
   PauseChange change(request, *context);
   const auto status = change.perform();
-  return status ? *status
-                : report_failure(context->say, change.subject(), context->store->describe(), status.error());
+  return status ? *status : context->fail(change.subject(), status.error());
 }
 
 }  // namespace

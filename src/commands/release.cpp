@@ -20,8 +20,7 @@ namespace {
 // Returns false if the keeper, or its guard, still has the hold label `id` after the time that it may need to
 // stop a step and to release.
 bool await_keeper(const ProcessHandle& keeper, const std::string& id, const ScriptHold& held) {
-  const Settings& settings = held.context.settings;
-  const Instant limit = store_deadline(settings) + settings.kill_after.value;
+  const Instant limit = held.context.deadline() + held.context.settings.kill_after.value;
   return await_end_of_label(keeper.pid(), id, limit, keeper.fd());
 }
 
@@ -55,7 +54,7 @@ bool is_left_to_guard(const ScriptHold& held) {
   const std::string id = held.token.token.id();
   const auto guard = guard_without_keeper(id);
   if (!guard || await_keeper(*guard, id_for_keeper_guard(id), held)) return false;
-  held.context.say.tell(held.message("a step of the script still runs", "the lock ends with its lease"));
+  held.tell("a step of the script still runs", "the lock ends with its lease");
   return true;
 }
 
@@ -71,8 +70,7 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return is_left_to_guard(held);
   if (!await_keeper(keepers.front(), held.token.token.id(), held))
-    held.context.say.tell(
-        held.message("a step of the script still runs", "the lock is released when that step has ended"));
+    held.tell("a step of the script still runs", "the lock is released when that step has ended");
   return true;
 }
 
@@ -81,11 +79,11 @@ Result<int> release_hold(const ScriptHold& held) {
     for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
       await_keeper(keeper, held.token.token.id(), held);
   // The release is tried even if the confirmation fails. Both share one deadline then.
-  Instant deadline = store_deadline(held.context.settings);
+  Instant deadline = held.context.deadline();
   const auto state = held.hold->confirm(deadline, {});
   if (state) {
     if (release_through_keeper(held, *state)) return k_exit_ok;
-    deadline = store_deadline(held.context.settings);
+    deadline = held.context.deadline();
   }
   const bool is_late = BootClock::now() >= deadline;
   auto outcome = held.hold->release({EventKind::gave_up, "klock release"}, deadline, {});
@@ -93,7 +91,7 @@ Result<int> release_hold(const ScriptHold& held) {
   if (!outcome && is_late) KLOCK_CHECK(state);
   KLOCK_TRY(released, std::move(outcome));
   if (released.status == Released::done) return k_exit_ok;
-  if (const auto still = held.hold->confirm(store_deadline(held.context.settings), {});
+  if (const auto still = held.hold->confirm(held.context.deadline(), {});
       still && std::holds_alternative<Renewed>(*still))
     return held.refuse("this token belongs to a run that has joined the hold",
                        "that run leaves the hold when its command ends");

@@ -18,7 +18,7 @@ std::optional<Instant> end_to_keep(const ScriptHold& held, Instant deadline) {
 }
 
 Result<int> renew_hold(const ScriptHold& held) {
-  const Instant deadline = store_deadline(held.context.settings);
+  const Instant deadline = held.context.deadline();
   const std::optional<Instant> old_end =
       end_to_keep(held, BootClock::now() + held.context.settings.store_timeout.value / 2);
   KLOCK_TRY(renewal, held.hold->renew(deadline, {}));
@@ -30,12 +30,11 @@ Result<int> renew_hold(const ScriptHold& held) {
     return held.refuse(why_over(renewal), hint);
   }
   if (old_end && *old_end - renewed->deadline > held.context.settings.ttl.value / 2)
-    held.context.say.tell(held.message(
+    held.tell(
         "warning: the lease is now shorter, and ends in " + format_duration(held.context.settings.ttl.value),
-        "give renew a --ttl too"));
+        "give renew a --ttl too");
   if (renewed->stop && !renewed->stop->released)
-    held.context.say.tell(held.message(describe_stop(*renewed->stop),
-                                       "klock release " + held.request.name + " releases the lock"));
+    held.tell(describe_stop(*renewed->stop), "klock release " + held.request.name + " releases the lock");
   return k_exit_ok;
 }
 

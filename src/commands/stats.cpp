@@ -16,10 +16,10 @@ namespace {
 // if the locks cannot be listed, as the other metrics are still useful.
 std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
   // List all locks: the pattern selects groups, and a lock of any name may be in a matching group.
-  const auto states = context.store->list({}, store_deadline(context.settings), {});
+  const auto states = context.store->list({}, context.deadline(), {});
   if (!states) {
-    context.say.tell(about({}, "the gauges of holds and waiters are left out: " + states.error().what,
-                           context.store->describe(), states.error().hint));
+    context.tell({}, "the gauges of holds and waiters are left out: " + states.error().what,
+                 states.error().hint);
     return std::nullopt;
   }
   Activities activities = activities_of(*states);
@@ -31,16 +31,15 @@ std::optional<Activities> read_activities(const Context& context, const std::str
 void warn_of_unchecked_jobs(const Context& context, const std::string& pattern, Duration period,
                             const std::optional<GroupStatistics>& other) {
   if (!pattern.empty() && pattern.find_first_of("*?[") == std::string::npos) return;
-  const std::string store = context.store->describe();
   if (other && Milliseconds(other->read_wall_ms -
                             std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period)
-    context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
-                           store, "give other jobs a common --group"));
+    context.tell(pattern, "the statistics are full, and jobs that count as (other) are not checked",
+                 "give other jobs a common --group");
   if (const auto life = context.store->capabilities().group_life; life && period >= *life)
-    context.say.tell(about(pattern,
-                           "a job that has stopped running is forgotten after " +
-                               std::to_string(life->count()) + " days, and is not checked",
-                           store, "expect a shorter time, or name each group without wildcards"));
+    context.tell(pattern,
+                 "a job that has stopped running is forgotten after " + std::to_string(life->count()) +
+                     " days, and is not checked",
+                 "expect a shorter time, or name each group without wildcards");
 }
 
 int expect_success(const Context& context, const std::vector<GroupStatistics>& groups,
@@ -72,8 +71,8 @@ int stats(const StatsRequest& request) {
   const std::string store = context->store->describe();
   const KeptConnection connection(*context->store);
   allow_stale_reads(*context, {});
-  auto groups = context->store->history().statistics(store_deadline(context->settings), {});
-  if (!groups) return report_failure(context->say, {}, store, groups.error());
+  auto groups = context->store->history().statistics(context->deadline(), {});
+  if (!groups) return context->fail({}, groups.error());
   const auto found = std::ranges::find(*groups, k_other_group, &GroupStatistics::group);
   const auto other = found != groups->end() ? std::optional(*found) : std::nullopt;
   std::erase_if(*groups,
@@ -84,8 +83,8 @@ int stats(const StatsRequest& request) {
       : request.json     ? statistics_json(*groups)
                          : statistics_text(*groups);
   if (groups->empty() && other)
-    context->say.tell(about(request.pattern, "the statistics are full, and may count it as (other)", store,
-                            "give other jobs a common --group"));
+    context->tell(request.pattern, "the statistics are full, and may count it as (other)",
+                  "give other jobs a common --group");
   else if (text.empty())
     tell_nothing_found(*context, request.pattern, "no statistics found");
   if (const auto written = write_stdout(text); !written)

@@ -18,15 +18,15 @@ namespace {
 
 Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request,
                                              std::optional<std::vector<LockState>>& listed) {
-  if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
+  if (request.names.empty()) return context.store->list({}, context.deadline(), {});
   std::vector<LockState> states;
   // Listing all locks costs more than listing one name, but less than listing many names one by one.
   const bool lists_once = request.names.size() > 8;
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
-    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, store_deadline(context.settings), {}));
+    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, context.deadline(), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
-      const Instant deadline = store_deadline(context.settings);
+      const Instant deadline = context.deadline();
       KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
                                    : locks_listed_as(context, lock, deadline, Interrupt{}));
       if (others.empty())
@@ -34,7 +34,7 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
       else
         found = std::move(others);
     } else if (!request.key) {
-      KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));
+      KLOCK_TRY(file, held_file_of(context, lock, context.deadline(), {}));
       if (file) found.push_back(*std::move(file));
     }
     for (LockState& state : found) states.push_back(std::move(state));
@@ -69,8 +69,7 @@ std::string text_of_locks(const Context& context, const StatusRequest& request,
     }
     const std::string items = (states.size() == 1 ? literal_pattern(state.lock.name) : "*") + ":*";
     if (!listed)
-      listed =
-          context.store->list(items, store_deadline(context.settings), {}).value_or(std::vector<LockState>());
+      listed = context.store->list(items, context.deadline(), {}).value_or(std::vector<LockState>());
     text += text_of_free_lock(context, request, state, *listed);
   }
   return text;
@@ -86,7 +85,7 @@ int status(const StatusRequest& request) {
   allow_stale_reads(*context, subject);
   std::optional<std::vector<LockState>> listed;
   const auto states = inspect_locks(*context, request, listed);
-  if (!states) return report_failure(context->say, subject, context->store->describe(), states.error());
+  if (!states) return context->fail(subject, states.error());
   const std::string where = context->store->describe();
   if (const auto written = write_stdout(request.json ? status_json(*states, where)
                                                      : text_of_locks(*context, request, *states, listed));

@@ -33,7 +33,7 @@ class FreedomWatch {
         signals_(signals),
         settings_(context.settings),
         policy_(wait_policy(settings_, begun_)),
-        progress_(context.say, name, context.store->describe(), begun_) {}
+        progress_(context, name, begun_) {}
 
   Result<ExitResult> run() {
     const KeptConnection connection(*context_.store);
@@ -81,7 +81,7 @@ class FreedomWatch {
     KLOCK_TRY(states,
               seen_at_ ? ask(policy_.request_deadline(k_least_contact_time)) : policy_.make_contact(ask));
     if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
-    KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(settings_), interrupt));
+    KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), interrupt));
     for (LockState& other : others)
       if (other.occupancy != Occupancy::free) return std::move(other);
     return std::move(states.front());
@@ -135,9 +135,7 @@ int wait_until_free(const WaitRequest& request) {
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "wait");
   if (!context) return report_failure(request.flags, request.name, context.error());
-  const auto fail = [&](const Error& error) {
-    return report_failure(context->say, request.name, context->store->describe(), error);
-  };
+  const auto fail = [&](const Error& error) { return context->fail(request.name, error); };
   const auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();

@@ -44,7 +44,7 @@ class Watch {
 
   // Returns when a key, a signal or an error ends the watch. The destructor restores the terminal.
   Result<ExitResult> run() {
-    auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
+    auto states = context_.store->list(request_.pattern, context_.deadline(), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return Unexpected(std::move(states).error());
     picture_ = picture_of(*std::move(states), context_, stale_read_);
@@ -129,7 +129,7 @@ class Watch {
   Status poll_store() {
     stale_read_.clear();
     const Interrupt interrupt = keys_and_signals_.interrupt();
-    auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), interrupt);
+    auto states = context_.store->list(request_.pattern, context_.deadline(), interrupt);
     if (states) {
       picture_ = picture_of(*std::move(states), context_, stale_read_);
     } else {
@@ -148,7 +148,7 @@ class Watch {
 
   // The user's interval applies even if each poll needs a login.
   void schedule_poll(Interrupt interrupt) {
-    connection_.rest(store_deadline(context_.settings), interrupt);
+    connection_.rest(context_.deadline(), interrupt);
     next_poll_ = BootClock::now() + request_.interval;
   }
 
@@ -175,7 +175,7 @@ int watch_live(const WatchRequest& request) {
   const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
   const auto end = Watch(request, *context, *signals).run();
-  if (!end) return report_failure(context->say, "watch", context->store->describe(), end.error());
+  if (!end) return context->fail("watch", end.error());
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;
@@ -185,8 +185,8 @@ int watch_once(const WatchRequest& request) {
   const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
   allow_stale_reads(*context, "watch");
-  auto states = context->store->list(request.pattern, store_deadline(context->settings), {});
-  if (!states) return report_failure(context->say, "watch", context->store->describe(), states.error());
+  auto states = context->store->list(request.pattern, context->deadline(), {});
+  if (!states) return context->fail("watch", states.error());
   WatchView view;
   view.sort = request.sort;
   const WatchPicture picture = picture_of(*std::move(states), *context);

@@ -24,10 +24,10 @@ Event event_of(EventKind kind, const Claim& claim, std::string reason) {
 // its own at the path of `klock flock`.
 void warn_of_other_file(const Context& context, const Claim& claim, const Busy& busy) {
   if (!busy.holder || busy.holder->who.host.empty() || busy.holder->who.host == claim.who.host) return;
-  context.say.tell(about(claim.lock.as_typed(),
-                         "warning: this line runs although " + describe_process(busy.holder->who) +
-                             " holds another file at this path",
-                         context.store->describe(), "put the file on the shared volume, or use klock run"));
+  context.tell(claim.lock.as_typed(),
+               "warning: this line runs although " + describe_process(busy.holder->who) +
+                   " holds another file at this path",
+               "put the file on the shared volume, or use klock run");
 }
 
 }  // namespace
@@ -73,21 +73,20 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
     policy.await_marker = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
       return await_late_marker(*context().store, first(), limit, deadline, interrupt);
     };
-  policy.on_away = [this](const Error& error) {
+  const auto report = [this](const std::string& what, const std::string& hint) {
+    const std::string& name = first().lock.as_typed();
+    waits() ? context_.tell(name, what, hint) : context_.explain(name, what, hint);
+  };
+  policy.on_away = [this, report](const Error& error) {
     away_ = true;
     since_ = BootClock::now();
     static_cast<void>(log_event(EventKind::waiting, first(), describe_error(error)));
-    const std::string text =
-        about(first().lock.as_typed(), error.what, context_.store->describe(), "waiting for it");
-    waits() ? context_.say.tell(text) : context_.say.explain(text);
+    report(error.what, "waiting for it");
   };
-  policy.on_back = [this](Duration away) {
+  policy.on_back = [this, report](Duration away) {
     away_ = false;
     static_cast<void>(log_event(EventKind::reconnected, first(), context_.store->describe(), away));
-    const std::string text =
-        about(first().lock.as_typed(), "the store is back after " + human_duration(whole(away)),
-              context_.store->describe(), {});
-    waits() ? context_.say.tell(text) : context_.say.explain(text);
+    report("the store is back after " + human_duration(whole(away)), {});
   };
 }
 
@@ -139,8 +138,7 @@ const char* FallbackPolicy::how() const {
 
 void FallbackPolicy::tell_fallback() const {
   if (!is_degraded()) return;
-  context_.say.tell(about(first().lock.as_typed(), error_.what, context_.store->describe(),
-                          std::string(how()) + ", as --if-unavailable says"));
+  context_.tell(first().lock.as_typed(), error_.what, std::string(how()) + ", as --if-unavailable says");
 }
 
 void FallbackPolicy::log_fallback() {
@@ -162,7 +160,7 @@ void FallbackPolicy::log_failure(const std::string& why) {
 // store fails.
 bool FallbackPolicy::check_recovery(Interrupt interrupt) {
   LockStore& store = *context_.store;
-  const Instant deadline = store_deadline(context_.settings);
+  const Instant deadline = context_.deadline();
   // The store may have granted our old request after it recovered, so we release that hold by its token.
   for (const Claim& claim : claims_) {
     const HoldEnd late{EventKind::gave_up, "granted when klock had gone on without the store"};
@@ -200,9 +198,8 @@ std::unique_ptr<RecoveryProbe> FallbackPolicy::probe_for_recovery(std::function<
     return back;
   });
   if (!probe)
-    context_.say.tell(about(first().lock.as_typed(), "cannot start the thread that looks for the store",
-                            context_.store->describe(),
-                            "klock will not report or log when the store is back"));
+    context_.tell(first().lock.as_typed(), "cannot start the thread that looks for the store",
+                  "klock will not report or log when the store is back");
   return probe;
 }
 

@@ -64,7 +64,7 @@ class NewestWins::Waiter final : public Acquisition {
   void cancel(const WaitEnd& given, Instant deadline) override {
     const WaitEnd end = run_.superseded_ ? WaitEnd{EventKind::gave_up, *run_.superseded_} : given;
     // A superseded run ends silently, so the log must not miss it because the store is slow for a moment.
-    if (run_.superseded_) deadline = std::max(deadline, store_deadline(run_.context_.settings));
+    if (run_.superseded_) deadline = std::max(deadline, run_.context_.deadline());
     if (state_ == State::holding) {
       static_cast<void>(inner_->take_hold()->release({EventKind::gave_up, end.reason}, deadline, {}));
       return;
@@ -229,8 +229,7 @@ Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
 // tries again.
 void NewestWins::warn_once(const Status& replaced) {
   if (replaced || is_transient(replaced.error().kind) || std::exchange(has_warned_, true)) return;
-  context_.say.tell(about(claim_.lock.as_typed(), "cannot stop the holder: " + replaced.error().what,
-                          context_.store->describe(), "waiting for it"));
+  context_.tell(claim_.lock.as_typed(), "cannot stop the holder: " + replaced.error().what, "waiting for it");
 }
 
 bool is_replacement(const StopRequest& request) {

@@ -40,7 +40,7 @@ bool Overdue::check(const Context& context, const Claim& claim, Busy& busy, Inte
     LockState state;
     if (busy.holder && !busy.cooldown) state.holders.push_back(*busy.holder);
     if (!busy.holder || busy.holder->shares)
-      if (auto all = context.store->inspect(claim.lock, store_deadline(context.settings), interrupt))
+      if (auto all = context.store->inspect(claim.lock, context.deadline(), interrupt))
         state = *std::move(all);
     state.lock = claim.lock;
     if (check(context, state, claim.mode)) return true;
@@ -67,12 +67,10 @@ int Overdue::report(const Context& context, const LockRequest& request) const {
   const std::string name = lock_.as_typed();
   const std::string subcommand = "force-release --id " + shell_word(holder_->id);
   const auto key = name == request.name ? request.key : std::nullopt;
-  context.say.tell(
-      about(name,
-            "overdue: held for more than " + format_duration(context.settings.overdue.value) + " by " +
-                describe_holder(*holder_),
-            context.store->describe(),
-            "to stop it: " + suggest_command(subcommand.c_str(), context, request.flags, name, key)));
+  context.tell(name,
+               "overdue: held for more than " + format_duration(context.settings.overdue.value) + " by " +
+                   describe_holder(*holder_),
+               "to stop it: " + suggest_command(subcommand.c_str(), context, request.flags, name, key));
   return k_exit_overdue;
 }
 

@@ -68,8 +68,8 @@ int forecast_start(const std::string& name, const Context& context, const Plan& 
   const int error = plan.missing ? plan.missing->error : interpreter_error(word);
   if (error == 0) return k_exit_ok;
   report.forecast = {Forecast::Action::fail, "cannot run " + word + ": " + std::strerror(error)};
-  context.say.tell(about(name, report.forecast.reason, report.store,
-                         plan.missing ? missing_program_hint(word) : failed_exec_hint(word, error)));
+  context.tell(name, report.forecast.reason,
+               plan.missing ? missing_program_hint(word) : failed_exec_hint(word, error));
   if (plan.is_for_file) return k_exit_unavailable;
   return error == ENOENT ? k_exit_not_found : k_exit_cannot_execute;
 }
@@ -89,16 +89,14 @@ Result<Forecast> forecast_job(const Context& context, const Plan& plan, DryRunRe
   if (report.output) KLOCK_CHECK(OutputFile::check(*report.output));
   KLOCK_TRY(forecast, forecaster(plan, report));
   if (!plan.job_lock) return forecast;
-  const auto job = context.store->inspect(*plan.job_lock, store_deadline(context.settings), {});
+  const auto job = context.store->inspect(*plan.job_lock, context.deadline(), {});
   if (!job || !job->pause || is_among(job->holders, plan.claims.front().ancestors)) return forecast;
   return Forecast{Forecast::Action::give_up, plan.job_lock->name + " is " + describe_pause(*job->pause)};
 }
 
 int show_dry_run(const RunRequest& request, const Context& context, bool is_for_file,
                  const Forecaster& forecaster) {
-  const auto fail = [&](const Error& error) {
-    return report_failure(context.say, request.name, context.store->describe(), error);
-  };
+  const auto fail = [&](const Error& error) { return context.fail(request.name, error); };
   auto plan = make_plan(request, context);
   if (!plan) return fail(plan.error());
   plan->is_for_file = is_for_file;

@@ -34,7 +34,7 @@ Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, con
   LockName lock = claim.lock;
   lock.file = path;
   // With an empty store, only the file's own holders appear.
-  KLOCK_TRY(file, inspect_file(*open_unlocked_store(), lock, store_deadline(context.settings), {}));
+  KLOCK_TRY(file, inspect_file(*open_unlocked_store(), lock, context.deadline(), {}));
   const std::vector<FileLock> own = locks_of_callers_on(path);
   // With a store of this host only, the file's lock does the excluding, and the store may even fail.
   const bool is_host_only = context.store->capabilities().host_only;
@@ -44,8 +44,7 @@ Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, con
   const bool is_file_busy = is_file_in_the_way(file, claim.mode, fd);
   if (!in_store || (!is_file_busy && !is_host_only)) return in_store;
   // Only the store knows of a pause, of a cooldown, and of the hold's age, which --overdue needs.
-  const LockState stored =
-      context.store->inspect(claim.lock, store_deadline(context.settings), {}).value_or(LockState{});
+  const LockState stored = context.store->inspect(claim.lock, context.deadline(), {}).value_or(LockState{});
   if (stored.pause && own.empty())
     return Forecast{Forecast::Action::give_up, "the file is " + describe_pause(*stored.pause)};
   if (!is_file_busy && stored.occupancy != Occupancy::cooldown) return in_store;

@@ -36,7 +36,7 @@ std::optional<Pause> pause_in_the_way(const Context& context, const Claim& claim
   if (std::ranges::all_of(states, [](const LockState& state) { return state.pause.has_value(); }))
     return states.front().pause;
   if (states.front().lock.key == claim.lock.key) return std::nullopt;
-  return context.store->inspect(claim.lock, store_deadline(context.settings), {}).value_or(LockState{}).pause;
+  return context.store->inspect(claim.lock, context.deadline(), {}).value_or(LockState{}).pause;
 }
 
 }  // namespace

@@ -15,7 +15,7 @@ namespace {
 Result<std::vector<LockState>> read_planned_locks(const Context& context, DryRunReport& report) {
   std::vector<LockState> states;
   for (DryRunReport::Lock& lock : report.locks) {
-    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock.name, store_deadline(context.settings), {}));
+    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock.name, context.deadline(), {}));
     lock.state = found.front().occupancy;
     states.push_back(std::move(found.front()));
   }
@@ -25,15 +25,15 @@ Result<std::vector<LockState>> read_planned_locks(const Context& context, DryRun
 Result<std::optional<Marker>> read_mark(const Context& context, const Claim& claim) {
   if (!claim.once) return std::nullopt;
   KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(mark, markers->marker(claim.lock, claim.once->key, store_deadline(context.settings)));
+  KLOCK_TRY(mark, markers->marker(claim.lock, claim.once->key, context.deadline()));
   if (mark) return mark;
-  return legacy_marker(*context.store, claim.lock, *claim.once, store_deadline(context.settings));
+  return legacy_marker(*context.store, claim.lock, *claim.once, context.deadline());
 }
 
 Status check_planned_access(const Context& context, const Plan& plan) {
   for (Claim claim : plan.claims) {
     if (plan.pool) claim.lock = plan.pool->items().front();
-    KLOCK_CHECK(context.store->diagnostics().check_access(claim, store_deadline(context.settings), {}));
+    KLOCK_CHECK(context.store->diagnostics().check_access(claim, context.deadline(), {}));
   }
   return {};
 }

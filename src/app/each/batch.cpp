@@ -21,10 +21,10 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
                                  Interrupt interrupt) {
   std::vector<LockName> locks = locks_of_items(batch, items);
   locks.push_back(batch.names.batch());
-  auto states = context.store->inspect_each(locks, store_deadline(context.settings), interrupt);
+  auto states = context.store->inspect_each(locks, context.deadline(), interrupt);
   if (!states && states.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     KLOCK_TRY(markers, context.store->markers());
-    KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, store_deadline(context.settings)));
+    KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, context.deadline()));
     return Inspection{{}, std::vector<LockState>(items.size()), std::move(pause)};
   }
   KLOCK_CHECK(states);
@@ -51,8 +51,7 @@ Status append_states(const Batch& batch, const Context& context, const Items& it
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt) {
   KLOCK_TRY(markers, context.store->markers());
-  return markers->are_marked(locks_of_items(batch, items), batch.once_key, store_deadline(context.settings),
-                             interrupt);
+  return markers->are_marked(locks_of_items(batch, items), batch.once_key, context.deadline(), interrupt);
 }
 
 // The marks are read last, so that an item that ends in between is not taken for pending.

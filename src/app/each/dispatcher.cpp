@@ -111,9 +111,9 @@ class Dispatcher {
     if (!has_work) on_store_works();
     idle_inspections_ = !has_work && schedule_.waits_for_others() ? idle_inspections_ + 1 : 0;
     if (idle_inspections_ > k_eager_inspections)
-      schedule_.put_off_next_pass(connection_->rest(store_deadline(settings_), interrupt_));
+      schedule_.put_off_next_pass(connection_->rest(context_.deadline(), interrupt_));
     else
-      connection_->keep_to_budget(store_deadline(settings_), interrupt_);
+      connection_->keep_to_budget(context_.deadline(), interrupt_);
     return {};
   }
 
@@ -164,13 +164,12 @@ class Dispatcher {
 
   void tell(const std::string& what, const std::string& hint) const {
     ProgressLine::erase(context_.say);
-    context_.say.tell(about(batch_.request.name, what, context_.store->describe(), hint));
+    context_.tell(batch_.request.name, what, hint);
   }
 
   ExitResult conclude() const {
     if (signal_ != 0) return interruption(signal_);
-    if (error_)
-      return {report_failure(context_.say, batch_.request.name, context_.store->describe(), *error_)};
+    if (error_) return {context_.fail(batch_.request.name, *error_)};
     const ItemCounts counts = schedule_.counts();
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
     if (counts.left > 0 && (settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose()))

@@ -50,7 +50,7 @@ void release_in_background(HeldLock& lock, const JobOutcome& end) {
 void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
   HeldLock& lock = run.locks->first();
   const Instant lease_end = lock.lease.deadline;
-  const Instant limit = store_deadline(run.settings);
+  const Instant limit = run.context().deadline();
   if (lease_end == k_never || lease_end <= limit || lock.lost) return release_locks(run, work);
   lock.lease.deadline = limit;
   release_locks(run, work);

@@ -83,15 +83,15 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   const bool is_fallback = context.store->describe() != context_.store->describe();
   KeeperSocket socket(name_, watch.lock(), is_fallback ? fallback_place() : place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
-    context.say.tell(about(
+    context.tell(
         request_.name,
         "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
-        context.store->describe(), "run klock as that user"));
+        "run klock as that user");
   if (context.store->capabilities().leases && watch.has_to_guess())
-    context.say.tell(about(
+    context.tell(
         request_.name,
         "klock can neither rely on /proc/locks nor open the file, so the lock may end early for other hosts",
-        context.store->describe(), "make the file readable for this user"));
+        "make the file readable for this user");
   const bool is_unknown = (shell == 0 || !is_our_proc()) && file_.is_inherited();
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(takers_from(shell, fd())),
                    left_behind_, stop_signal_, kill_after_within_lease(context.settings), is_host_only()});
@@ -168,8 +168,7 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   HeldLock lock{claim.lock.name, context.store->attach(kept)};
   const Instant now = BootClock::now();
-  const auto renewal =
-      lock.hold->renew(std::min(store_deadline(context.settings), now + (deadline - now) / 2), {});
+  const auto renewal = lock.hold->renew(std::min(context.deadline(), now + (deadline - now) / 2), {});
   const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
   // Without a renewal the keeper is needed all the more: it stops the work in time, and says why.
   lock.lease = {.acquired_at = now, .deadline = renewed != nullptr ? renewed->deadline : deadline};
@@ -202,8 +201,8 @@ void FlockInvocation::warn_of_other_users(JobOutcome& end) const {
       others.push_back(*std::move(other));
   const auto warning = warn_of_surviving_steps(outside_inner_runs(std::move(others)));
   if (!warning) return;
-  context_.say.tell(about(request_.name, warning->what, context_.store->describe(),
-                          "to have it stopped too, lock the descriptor on a line of its own"));
+  context_.tell(request_.name, warning->what,
+                "to have it stopped too, lock the descriptor on a line of its own");
   if (end.survivor.empty()) end.survivor = warning->what;
 }
 
@@ -215,8 +214,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   if (!job->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file()) job.reset();
   if (!is_left_to_others(was_stopped)) return false;
   const auto warn = [&](const char* why) {
-    context.say.tell(about(request_.name, why, context.store->describe(),
-                           "other hosts can take the lock while the file is still locked here"));
+    context.tell(request_.name, why, "other hosts can take the lock while the file is still locked here");
     return false;
   };
   if (!lock_ || (!has_lock && !is_descriptor_shown(fd()))) {

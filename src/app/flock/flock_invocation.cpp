@@ -458,9 +458,8 @@ void FlockInvocation::fit(WaitPolicy& policy) {
 // Linux changes a file's lock to a shared one without a gap, and scripts rely on that.
 void FlockInvocation::warn_of_lost_downgrade() {
   if (!std::exchange(is_downgrade_, false) || is_host_only()) return;
-  context_.say.tell(
-      about(request_.name, "warning: another host has come between the exclusive and the shared lock",
-            context_.store->describe(), "keep the exclusive lock if the work must not be interrupted"));
+  context_.tell(request_.name, "warning: another host has come between the exclusive and the shared lock",
+                "keep the exclusive lock if the work must not be interrupted");
 }
 
 void FlockInvocation::on_busy(const Busy& busy) {
@@ -478,7 +477,7 @@ void FlockInvocation::on_busy(const Busy& busy) {
     what += ": " + busy_text(busy);
   else if (busy.holder)
     what += ": held by " + describe_holder(*busy.holder);
-  context_.say.tell(about(request_.name, what, context_.store->describe(), {}));
+  context_.tell(request_.name, what);
 }
 
 void FlockInvocation::on_acquired() {

@@ -31,13 +31,11 @@ Status add_runs(const Context& context, const std::vector<LockName>& jobs, Activ
     const std::string& name = row.lock.name;
     if (activity.held.contains(name) || std::ranges::count(jobs, row.lock.key, &LockName::key) == 0) continue;
     if (row.current) {
-      KLOCK_TRY(state,
-                context.store->inspect({name, row.current->key}, store_deadline(context.settings), {}));
+      KLOCK_TRY(state, context.store->inspect({name, row.current->key}, context.deadline(), {}));
       // Even if that run has just ended, the job may have others.
       activity.held.emplace(name, std::move(state));
     } else if (row.is_pool) {
-      KLOCK_TRY(items,
-                context.store->list(literal_pattern(name) + ":*", store_deadline(context.settings), {}));
+      KLOCK_TRY(items, context.store->list(literal_pattern(name) + ":*", context.deadline(), {}));
       for (LockState& item : items) activity.add(name, std::move(item));
     }
   }
@@ -46,7 +44,7 @@ Status add_runs(const Context& context, const std::vector<LockName>& jobs, Activ
 
 Result<Activity> poll_activity(const Context& context, const std::vector<LockName>& jobs) {
   Activity activity;
-  KLOCK_TRY(states, context.store->inspect_each(jobs, store_deadline(context.settings), {}));
+  KLOCK_TRY(states, context.store->inspect_each(jobs, context.deadline(), {}));
   for (std::size_t i = 0; i < jobs.size(); ++i) {
     if (!states[i].pause) activity.resumed.push_back(jobs[i].name);
     activity.add(jobs[i].name, std::move(states[i]));
@@ -56,20 +54,18 @@ Result<Activity> poll_activity(const Context& context, const std::vector<LockNam
   for (LockName job : jobs) {
     job.file = flock_path(job.name).value_or("");
     if (job.file.empty() || !activity.held.empty()) continue;
-    KLOCK_TRY(state, inspect_file(*context.store, job, store_deadline(context.settings), {}));
+    KLOCK_TRY(state, inspect_file(*context.store, job, context.deadline(), {}));
     activity.add(job.name, std::move(state));
   }
   return activity;
 }
 
 int report_activity(const Context& context, const Activity& activity) {
-  const std::string store = context.store->describe();
   for (const auto& [name, state] : activity.held)
-    context.say.tell(about(shown_job_name(name), busy_text(to_busy(state)), store,
-                           "wait longer, or use 'klock force-release'"));
+    context.tell(shown_job_name(name), busy_text(to_busy(state)),
+                 "wait longer, or use 'klock force-release'");
   for (const std::string& name : activity.resumed)
-    context.say.tell(
-        about(shown_job_name(name), "its pause has ended during the wait", store, "pause it again"));
+    context.tell(shown_job_name(name), "its pause has ended during the wait", "pause it again");
   return activity.held.empty() && activity.resumed.empty() ? k_exit_ok : k_exit_busy;
 }
 
@@ -90,7 +86,7 @@ Result<int> await_idle_jobs(const Context& context, const std::vector<LockName>&
     } else if (now >= limit || !is_transient(activity.error().kind)) {
       return Unexpected(activity.error());
     }
-    const Instant earliest = connection.rest(store_deadline(context.settings), {});
+    const Instant earliest = connection.rest(context.deadline(), {});
     sleep_until(std::min(std::max(now + pauses.next(), earliest), limit), {});
   }
 }

@@ -21,7 +21,7 @@ LockName lock_of_job(const Context& context, const std::string& name, const JobR
 }
 
 Result<StoredJobs> stored_jobs(const Context& context, const std::string& name) {
-  return context.store->facets().jobs->read_jobs(name, store_deadline(context.settings), {});
+  return context.store->facets().jobs->read_jobs(name, context.deadline(), {});
 }
 
 using JobRecords = std::map<std::string, JobRecord>;
@@ -38,11 +38,10 @@ Result<std::map<std::string, LockState>> states_of_jobs(const Context& context, 
   }
   std::map<std::string, LockState> states;
   if (locks.empty()) return states;
-  auto all = context.store->inspect_each(locks, store_deadline(context.settings), {});
+  auto all = context.store->inspect_each(locks, context.deadline(), {});
   if (!all && all.error().kind != ErrorKind::refused) KLOCK_CHECK(all);
   for (std::size_t i = 0; i < locks.size(); ++i) {
-    auto state =
-        all ? std::move(all->at(i)) : context.store->inspect(locks[i], store_deadline(context.settings), {});
+    auto state = all ? std::move(all->at(i)) : context.store->inspect(locks[i], context.deadline(), {});
     if (!state && state.error().kind != ErrorKind::refused) KLOCK_CHECK(state);
     if (state) states.emplace(locks[i].key, *std::move(state));
   }
@@ -104,8 +103,8 @@ Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::str
       if (!job.has_failed) return false;
       const JobRun& run = job.runs.front();
       return run.ends_late && dead.contains(run.id) &&
-             (run.hold != run.id || context.store->facets().jobs->may_be_releasing(
-                                        run.key, now_ms, store_deadline(context.settings)));
+             (run.hold != run.id ||
+              context.store->facets().jobs->may_be_releasing(run.key, now_ms, context.deadline()));
     };
     if (std::ranges::any_of(rows_of_jobs(context, records, states, dead, now_ms), may_yet_end))
       sleep_until(BootClock::now() + k_time_to_record, {});
@@ -171,7 +170,7 @@ Result<NamedJob> job_named(const Context& context, const std::string& name,
 std::optional<Milliseconds> rest_of_pause(const Context& context, const LockName& lock, const Pause& pause) {
   if (pause.expires_in) return pause.expires_in;
   if (MarkerStore* const markers = context.store->facets().markers)
-    if (const auto marker = markers->marker(lock, k_pause_key, store_deadline(context.settings)))
+    if (const auto marker = markers->marker(lock, k_pause_key, context.deadline()))
       return *marker ? (*marker)->expires_in : Milliseconds();
   return pause.until_wall_ms > 0 ? std::optional(Milliseconds(pause.until_wall_ms - wall_ms()))
                                  : std::nullopt;

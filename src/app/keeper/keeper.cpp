@@ -116,7 +116,7 @@ class Keeper {
     auto work = work_.for_guard(has_lease);
     if (!work || (!has_lease && lock_fds.empty())) return;
     const auto say = [this](const std::string& what, const std::string& hint) {
-      options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
+      options_.context.tell(options_.name, what, hint);
     };
     guard_.start({.work = *std::move(work),
                   .hold_id = options_.claim.token.id(),
@@ -333,7 +333,7 @@ class Keeper {
     Result<ReleaseResult> released;
     int tries = 0;
     if (!terminate_) terminate_ = open_terminate();
-    const ReleaseCutoff cutoff{Interrupt{terminate_.get()}, store_deadline(settings_)};
+    const ReleaseCutoff cutoff{Interrupt{terminate_.get()}, options_.context.deadline()};
     if (is_signalled_) limit = std::min(limit, cutoff.time);
     release_in_rounds(1, limit, [&](std::size_t, Instant until) {
       ++tries;

@@ -75,9 +75,8 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
 
 void warn_of_hidden_file(const Context& context, const std::string& name) {
   if (may_hide_a_lock(name))
-    context.say.tell(about(name,
-                           "warning: this user may not look at the file, so it may be locked all the same",
-                           context.store->describe(), "ask as a user who may read it"));
+    context.tell(name, "warning: this user may not look at the file, so it may be locked all the same",
+                 "ask as a user who may read it");
 }
 
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {

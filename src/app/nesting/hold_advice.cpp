@@ -26,8 +26,7 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
   const std::string force =
       "to end somebody else's hold: " +
       suggest_command("force-release", context, request.flags, request.name, request.key);
-  const Instant deadline =
-      std::min(store_deadline(context.settings), BootClock::now() + std::chrono::seconds(2));
+  const Instant deadline = std::min(context.deadline(), BootClock::now() + std::chrono::seconds(2));
   const auto states = inspect_with_legacy(*context.store, lock, deadline, {});
   if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())
     return {{}, force};

@@ -45,13 +45,12 @@ std::uint64_t fence_for_command(const Context& context, const Claim& claim,
   const auto known =
       std::ranges::find(tokens, caller.id, [](const KnownToken& one) { return one.token.id(); });
   // A reader's caller may end and release at any moment.
-  if (!is_lost_in_store(*context.store, claim.lock, known->token, store_deadline(context.settings)) ||
+  if (!is_lost_in_store(*context.store, claim.lock, known->token, context.deadline()) ||
       !is_still_at_work(caller))
     return lease.fence;
-  context.say.tell(
-      about(claim.lock.as_typed(),
-            "warning: the hold of this run's caller is lost, so the command gets that hold's fence",
-            context.store->describe(), "check whether another holder has run in between"));
+  context.tell(claim.lock.as_typed(),
+               "warning: the hold of this run's caller is lost, so the command gets that hold's fence",
+               "check whether another holder has run in between");
   return caller.fence;
 }
 

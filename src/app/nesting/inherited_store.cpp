@@ -64,7 +64,7 @@ Result<bool> still_stands(const InheritedHold& hold, const std::string& name) {
   KLOCK_TRY(lock, make_lock_name(settings.prefix.value, name, hold.key));
   const auto store =
       open_store(hold.known.fallback == Fallback::local ? LocalUrl{} : settings.url, settings.prefix.value);
-  return is_held_with(*store, lock, hold.known.token, store_deadline(settings), {});
+  return is_held_with(*store, lock, hold.known.token, BootClock::now() + settings.store_timeout.value, {});
 }
 
 // Returns the first of `holds` that still exists, or nullptr. A shell's variables outlive its holds, so the
@@ -82,7 +82,7 @@ Result<bool> is_lost_unnoticed(const InheritedHold& hold, const std::string& nam
   KLOCK_TRY(lock, make_lock_name(settings.prefix.value, name, hold.key));
   const auto store = open_store(settings.url, settings.prefix.value);
   return store->capabilities().leases &&
-         is_lost_in_store(*store, lock, hold.known.token, store_deadline(settings)) &&
+         is_lost_in_store(*store, lock, hold.known.token, BootClock::now() + settings.store_timeout.value) &&
          is_still_at_work(hold.place);
 }
 

@@ -48,7 +48,7 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
   for (const KnownToken& known : tokens) {
     if (away && known.fallback == Fallback::none) continue;
     claim.token = known.token;
-    auto renewal = stores.of(known.fallback).attach(claim)->confirm(store_deadline(context.settings), {});
+    auto renewal = stores.of(known.fallback).attach(claim)->confirm(context.deadline(), {});
     if (!renewal && known.fallback != Fallback::none) return Unexpected(std::move(renewal).error());
     if (!renewal) {
       away = std::move(renewal).error();
@@ -72,8 +72,7 @@ bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
   const auto known = choose(context, stores, claim, tokens);
   if (!known) return false;
   claim.token = known->token;
-  const auto renewal =
-      stores.of(known->fallback).attach(claim)->confirm(store_deadline(context.settings), {});
+  const auto renewal = stores.of(known->fallback).attach(claim)->confirm(context.deadline(), {});
   return renewal && std::holds_alternative<Renewed>(*renewal);
 }
 
@@ -127,17 +126,17 @@ Result<int> find_and_act(const HoldingRequest& request, const Context& context, 
 
 }  // namespace
 
-std::string ScriptHold::message(const std::string& what, const std::string& hint) const {
-  return about(request.name, what, store.describe(), hint);
+void ScriptHold::tell(const std::string& what, const std::string& hint) const {
+  context.say.tell(about(request.name, what, store.describe(), hint));
 }
 
 int ScriptHold::refuse(const std::string& what, const std::string& hint) const {
-  context.say.tell(message(what, hint));
+  tell(what, hint);
   return k_exit_no;
 }
 
 int ScriptHold::refuse_quietly(const std::string& what) const {
-  context.say.explain(message(what, {}));
+  if (context.say.verbose()) tell(what, {});
   return k_exit_no;
 }
 
@@ -146,8 +145,7 @@ int with_script_hold(const HoldingRequest& request, const char* subcommand, cons
   const auto context = open_context(request.flags, subcommand);
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto status = find_and_act(request, *context, act, announce);
-  if (status) return *status;
-  return report_failure(context->say, request.name, context->store->describe(), status.error());
+  return status ? *status : context->fail(request.name, status.error());
 }
 
 std::string describe_stop(const StopRequest& request) {

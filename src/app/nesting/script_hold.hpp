@@ -22,8 +22,8 @@ struct ScriptHold {
   LockName lock;
   std::unique_ptr<Hold> hold;
 
-  // Formats a message about this lock.
-  std::string message(const std::string& what, const std::string& hint) const;
+  // Prints a message about this lock, which names `store`.
+  void tell(const std::string& what, const std::string& hint) const;
   // refuse() prints a message and returns k_exit_no. refuse_quietly() does the same, but prints only with -v.
   int refuse(const std::string& what, const std::string& hint) const;
   int refuse_quietly(const std::string& what) const;

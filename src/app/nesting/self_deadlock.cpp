@@ -78,7 +78,7 @@ bool is_job_of_daemon(const std::vector<ProcessFacts>& ancestors, const Holder& 
 bool was_released(const Context& context, const LockName& lock, const Holder& holder, Interrupt interrupt) {
   const auto token = known_token_of(holder.id);
   if (!token) return false;
-  const auto held = is_held_with(*context.store, lock, *token, store_deadline(context.settings), interrupt);
+  const auto held = is_held_with(*context.store, lock, *token, context.deadline(), interrupt);
   return held && !*held;
 }
 
@@ -226,9 +226,9 @@ std::string SelfDeadlockCheck::remedy(const std::string& name) const {
 std::optional<int> SelfDeadlockCheck::report(const Context& context, const std::string& name, bool waits,
                                              int busy_status) const {
   if (finding_ != Finding::in_the_way || (!waits && busy_status == k_exit_ok)) return std::nullopt;
-  context.say.tell(about(
+  context.tell(
       name, "busy, held by " + describe_process(holder_.who) + ": this shell or its caller holds it already",
-      context.store->describe(), remedy(name)));
+      remedy(name));
   return busy_status != k_exit_ok ? busy_status : k_exit_busy;
 }
 

@@ -24,7 +24,7 @@ void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
   run.guard_renewal.emplace();
   for (const Claim& claim : claims_in_guard(run))
     if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
-      run.tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
+      run.context().tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
   run.warn(warn_of_denied_signal(denied));
 }
 
@@ -40,8 +40,7 @@ bool prepare_start(Run& run) {
   if (!run.request.output) return true;
   auto output = OutputFile::open(*run.request.output);
   if (!output) {
-    run.outcome.failed(output.error(), report_failure(run.context().say, run.request.name,
-                                                      run.context().store->describe(), output.error()));
+    run.outcome.failed(output.error(), run.context().fail(run.request.name, output.error()));
     return false;
   }
   run.output = *std::move(output);
@@ -55,20 +54,12 @@ const std::string& Run::failed_name() const {
   return locks ? locks->last_name() : asked_name;
 }
 
-void Run::tell(const std::string& name, const std::string& what, const std::string& hint) const {
-  context().say.tell(about(name, what, context().store->describe(), hint));
-}
-
-void Run::explain(const std::string& name, const std::string& what) const {
-  if (context().say.verbose()) context().say.explain(about(name, what, context().store->describe(), {}));
-}
-
 RunOutcome::Teller Run::teller(const std::string& name) const {
-  return [this, name](auto& what, auto& hint) { tell(name, what, hint); };
+  return [this, name](auto& what, auto& hint) { context().tell(name, what, hint); };
 }
 
 bool Run::warn(const std::optional<Warning>& warning) const {
-  if (warning) tell(request.name, warning->what, warning->hint);
+  if (warning) context().tell(request.name, warning->what, warning->hint);
   return warning.has_value();
 }
 
@@ -77,9 +68,7 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
   Run run{request, context.settings, signals, FallbackPolicy(context, is_display_only)};
   const Status ended = steps(run);
   run.job.reset();
-  if (!ended)
-    run.outcome.failed(ended.error(), report_failure(run.context().say, run.failed_name(),
-                                                     run.context().store->describe(), ended.error()));
+  if (!ended) run.outcome.failed(ended.error(), run.context().fail(run.failed_name(), ended.error()));
   if (run.fallback.fallback() != Fallback::none)
     run.outcome.report.degraded = run.fallback.is_locked() ? "local" : "run";
   if (run.locks)
@@ -121,7 +110,7 @@ void release_in_guard(Run& run, bool started) {
   }
   const Fd signals = open_ending_signals();
   release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason,
-                 {Interrupt{signals.get()}, store_deadline(run.settings)});
+                 {Interrupt{signals.get()}, run.context().deadline()});
   record_in_guard(run, started);
 }
 
@@ -137,7 +126,7 @@ void report_work(Run& run, const Work& work) {
   else
     outcome.decide(work.end, run.settings, run.plan.job.argv[0], tell);
   if (work.answer && outcome.report.outcome == Outcome::skipped)
-    run.explain(run.request.name, "skipped: the check of --unless says that the work is done");
+    run.context().explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =
       std::chrono::floor<Milliseconds>(BootClock::now() - run.locks->lease().acquired_at).count();
   record_work(run, work);

@@ -44,10 +44,7 @@ struct Run {
   // asked for last.
   const std::string& failed_name() const;
 
-  // tell() prints a message about the lock `name`; explain() does so only with -v. teller() returns a
-  // callback that calls tell().
-  void tell(const std::string& name, const std::string& what, const std::string& hint) const;
-  void explain(const std::string& name, const std::string& what) const;
+  // Returns a callback that prints a message about the lock `name`.
   RunOutcome::Teller teller(const std::string& name) const;
   // Prints the warning if there is one, and returns whether there was one.
   bool warn(const std::optional<Warning>& warning) const;

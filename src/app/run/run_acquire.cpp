@@ -66,9 +66,9 @@ class LockWait {
   void report_skip(const Completed& done) {
     const bool superseded = newest_ && newest_->superseded();
     if (superseded) run_.outcome.report.reason = *newest_->superseded();
-    run_.explain(run_.request.name,
-                 superseded ? run_.outcome.report.reason
-                            : "skipped: " + *run_.request.once + " was " + describe_marker(done.marker));
+    run_.context().explain(run_.request.name, superseded ? run_.outcome.report.reason
+                                                         : "skipped: " + *run_.request.once + " was " +
+                                                               describe_marker(done.marker));
     run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
                         run_.settings.skip_exit_code.value);
   }
@@ -115,10 +115,10 @@ class LockWait {
     LockSet& locks =
         run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
-    locks.begin(policy.wait, store_deadline(run_.settings), interrupt_);
+    locks.begin(policy.wait, run_.context().deadline(), interrupt_);
     auto job = Job::prepare(run_.plan.job);
     if (!job) {
-      locks.cancel(store_deadline(run_.settings));  // the store may have granted the first lock
+      locks.cancel(run_.context().deadline());  // the store may have granted the first lock
       return Unexpected(std::move(job).error());
     }
     run_.job = *std::move(job);
@@ -142,8 +142,7 @@ class LockWait {
 
   Instant show_progress(const std::string& name, const Busy& busy) {
     if (!progress_) store_expectation(JobWriter::k_brief);
-    if (!progress_ || progress_name_ != name)
-      progress_.emplace(run_.context().say, name, run_.context().store->describe(), run_.begun);
+    if (!progress_ || progress_name_ != name) progress_.emplace(run_.context(), name, run_.begun);
     progress_name_ = name;
     return (*progress_)(busy);
   }

@@ -51,8 +51,7 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
   if (!record || std::ranges::count(record->open, lease.joined_id, &JobRun::id) > 0 ||
       std::ranges::count(record->ended, lease.joined_id, &JobRun::id) > 0)
     return true;
-  const auto state =
-      context.store->inspect(claim.lock, std::min(store_deadline(context.settings), lease.deadline), {});
+  const auto state = context.store->inspect(claim.lock, std::min(context.deadline(), lease.deadline), {});
   return state && std::ranges::any_of(state->holders, [&](const Holder& holder) {
            return holder.id == lease.joined_id && holder.who.has_result;
          });

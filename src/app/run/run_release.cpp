@@ -87,7 +87,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
                                              Instant until) {
   const bool complete = how.write_marker;
   const auto ends = [&](End end, const char* what) {
-    if (context_.say.verbose()) context_.say.explain(about(lock.name, what, context_.store->describe(), {}));
+    context_.explain(lock.name, what);
     return end;
   };
   if (lock.lost) {
@@ -103,8 +103,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (now >= lock.lease.deadline) {
     lock.hold->release_as_lost(k_lease_ended_first);
     if (complete && may_mark_late()) return unconfirmed(lock, true, k_lease_ended_first);
-    if (complete)
-      context_.say.tell(about(lock.name, k_lease_ended_first, context_.store->describe(), k_doubtful_mark));
+    if (complete) context_.tell(lock.name, k_lease_ended_first, k_doubtful_mark);
     return complete ? End::unknown : ends(End::unknown, k_lease_ended_first);
   }
   Instant deadline = std::min(until, limit);
@@ -126,7 +125,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     if (!is_item_) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
     // A signal to a batch often meets the release of an item, which would be done again without its marker.
     interrupt = {};
-    deadline = std::min(deadline, store_deadline(context_.settings));
+    deadline = std::min(deadline, context_.deadline());
   }
 }
 
@@ -140,19 +139,17 @@ void Release::note_marker(bool complete, ReleaseResult& released) {
 
 // `signal` has asked a command to end whose work is marked as completed; otherwise it is 0.
 void Release::tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const {
-  if (released.reclaimed)
-    context_.say.tell(about(lock.name, k_reclaimed_text, context_.store->describe(), {}));
+  if (released.reclaimed) context_.tell(lock.name, k_reclaimed_text);
   if (const Status& marked = released.marker; !marked)
-    context_.say.tell(
-        about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
-              context_.store->describe(), "the next run will do the work again"));
+    context_.tell(lock.name,
+                  "the command succeeded, but the mark of --once is missing: " + marked.error().what,
+                  "the next run will do the work again");
   // Only the user knows whether a graceful end means that the work is done.
   if (released.marker && released.status == Released::done && signal != 0)
-    context_.say.tell(about(lock.name,
-                            "the command has exited with 0 after SIG" + signal_name(signal) +
-                                ", so --once counts its work as completed",
-                            context_.store->describe(),
-                            "if the work is unfinished, remove the mark with 'klock once clear'"));
+    context_.tell(lock.name,
+                  "the command has exited with 0 after SIG" + signal_name(signal) +
+                      ", so --once counts its work as completed",
+                  "if the work is unfinished, remove the mark with 'klock once clear'");
 }
 
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
@@ -162,7 +159,7 @@ Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std
     owes_marker_ = true;
     hint = "waiting for the store, to set the mark of --once";
   }
-  context_.say.tell(about(lock.name, why, context_.store->describe(), hint));
+  context_.tell(lock.name, why, hint);
   return End::unknown;
 }
 
@@ -173,7 +170,7 @@ bool Release::write_owed_marker(const HeldLock& lock) {
   while (!given_up_ && !gives_up()) {
     const Status written = write_late_marker(*context_.store, claim_of(lock), marker_limit_, interrupt);
     if (written) {
-      context_.say.tell(about(lock.name, "the mark of --once is set now", context_.store->describe(), {}));
+      context_.tell(lock.name, "the mark of --once is set now");
       has_marked_ = true;
       return true;
     }
@@ -181,7 +178,7 @@ bool Release::write_owed_marker(const HeldLock& lock) {
     why = written.error().what;
     break;
   }
-  context_.say.tell(about(lock.name, why, context_.store->describe(), k_doubtful_mark));
+  context_.tell(lock.name, why, k_doubtful_mark);
   return false;
 }
 
@@ -230,7 +227,7 @@ void release_locks(Run& run, Work& work) {
   JobOutcome& job = work.end;
   if (run.request.replace) excuse_if_replaced(locks, job, Interrupt{run.signals.fd()});
   // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
-  const Instant limit = work.is_signalled ? store_deadline(run.settings) : k_never;
+  const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
   const bool completed =
       !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done

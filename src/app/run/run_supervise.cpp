@@ -19,8 +19,9 @@ namespace {
 void report_acquisition(Run& run) {
   for (const HeldLock& lock : run.locks->held())
     if (run.fallback.is_locked())
-      run.explain(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
-                                               : "acquired, fence " + std::to_string(lock.lease.fence));
+      run.context().explain(lock.name, lock.lease.joined
+                                           ? "joins the hold of an ancestor"
+                                           : "acquired, fence " + std::to_string(lock.lease.fence));
   for (const HeldLock& lock : run.locks->held()) tell_flaws(run.context(), lock.name, lock.lease);
   run.fallback.tell_fallback();
 }
@@ -28,9 +29,7 @@ void report_acquisition(Run& run) {
 // Starts the next program of the job: the check of --unless, or the command itself.
 Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   LockSet& locks = *run.locks;
-  auto supervisor = std::make_unique<Supervisor>(
-      *run.job, locks, run.signals, run.settings,
-      [&run](auto& name, auto& what, auto& hint) { run.tell(name, what, hint); });
+  auto supervisor = std::make_unique<Supervisor>(*run.job, locks, run.signals, run.context());
   KLOCK_CHECK(supervisor->prepare());
   std::vector<std::string> environment;
   if (run.request.item) {
@@ -103,7 +102,7 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
     KLOCK_TRY(check, run_check(run));
     const Answer answer = answer_of(check);
     if (answer != Answer::not_done) return Work{std::move(check), answer};
-    run.explain(run.request.name, "the check of --unless says that the work is not done");
+    run.context().explain(run.request.name, "the check of --unless says that the work is not done");
   }
   KLOCK_TRY(end, run_command(run, can_lose_lock));
   return Work{std::move(end)};
@@ -116,9 +115,10 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   report_acquisition(run);
   const std::optional<Fd> counted = count_joined_run(run.plan.claims.front(), run.locks->lease());
   if (!counted)
-    run.tell(run.request.name,
-             "warning: this run has joined its caller's hold beside others, so --slots does not limit them",
-             "give the inner runs a name of their own");
+    run.context().tell(
+        run.request.name,
+        "warning: this run has joined its caller's hold beside others, so --slots does not limit them",
+        "give the inner runs a name of their own");
   run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
   run.output.begin();
   auto work = run_check_and_command(run, can_lose_lock);

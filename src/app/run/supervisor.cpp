@@ -40,14 +40,13 @@ void JobOutcome::record_stop_request(const std::string& name, StopRequest reques
   lock = name;
 }
 
-Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Settings& settings, Teller tell)
+Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Context& context)
     : job_(job),
       signals_(signals),
       locks_(locks.held()),
       name_(locks.first().name),
       hold_fds_(locks.descriptors()),
-      settings_(settings),
-      tell_(std::move(tell)),
+      context_(context),
       deadlines_(locks_.size()),
       next_resume_(BootClock::now() + k_resume_guard),
       renewing_from_(k_never) {
@@ -56,10 +55,10 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
     deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
     // Renewal goes on after a stop request, because we may have to wait for a command that cannot be stopped.
     renewers_.push_back(std::make_unique<Renewer>(
-        *lock.hold, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
+        *lock.hold, lock.lease, settings_.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
         Renewer::WhenAsked::go_on));
     renewers_[i]->use_thread(*lock.thread);
-    renewers_[i]->set_stop_margin(kill_after_within_lease(settings));
+    renewers_[i]->set_stop_margin(kill_after_within_lease(settings_));
     renewing_from_ =
         std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
   }
@@ -122,7 +121,7 @@ void Supervisor::tell_when_writable(const std::string& name, const std::string& 
 void Supervisor::flush_messages(bool may_block) {
   for (pollfd errors{STDERR_FILENO, POLLOUT, 0}; !untold_.empty() && (may_block || poll(&errors, 1, 0) != 0);
        untold_.pop_front())
-    std::apply(tell_, untold_.front());
+    std::apply([this](const auto&... parts) { context_.tell(parts...); }, untold_.front());
 }
 
 // Wakes the guard in case it is frozen. After the first call only a SIGCHLD leads to another, so that an idle
@@ -209,9 +208,10 @@ void Supervisor::tell_suspension() const {
   // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
   if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
   const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
-  tell_(name_, "suspended, so the lease of " + format_duration(settings_.ttl.value) + " is not renewed",
-        "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
-            (settings_.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
+  context_.tell(
+      name_, "suspended, so the lease of " + format_duration(settings_.ttl.value) + " is not renewed",
+      "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
+          (settings_.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
 }
 
 void Supervisor::on_signals() {

@@ -3,10 +3,8 @@
 #pragma once
 
 #include "app/acquire/lock_set.hpp"
-#include "config/settings.hpp"
-#include "lease/lock_store.hpp"
+#include "app/context.hpp"
 #include "lease/renewer.hpp"
-#include "output/message.hpp"
 #include "supervise/job.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/suspension.hpp"
@@ -16,7 +14,6 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -51,10 +48,7 @@ struct JobOutcome {
 // locks' leases are up to date.
 class Supervisor {
  public:
-  // Prints a message about a lock. The arguments are the lock's name, what happened, and a hint.
-  using Teller = std::function<void(const std::string&, const std::string&, const std::string&)>;
-
-  Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Settings& settings, Teller tell);
+  Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Context& context);
 
   // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
@@ -97,9 +91,9 @@ class Supervisor {
   std::vector<HeldLock>& locks_;
   const std::string& name_;
   const std::vector<int> hold_fds_;
-  const Settings& settings_;
-  const Teller tell_;
-  std::deque<std::array<std::string, 3>> untold_;  // arguments of `tell_` that wait for room in stderr
+  const Context& context_;
+  const Settings& settings_ = context_.settings;
+  std::deque<std::array<std::string, 3>> untold_;  // messages that wait for room in stderr
   std::optional<Suspension> suspension_;           // notices Ctrl-Z; set only if a lock has a lease
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // each lock's deadline; written by its renewal thread

@@ -71,14 +71,14 @@ class StopWait {
                   {});
     for (Backoff pauses(k_first_stop_pause, k_longest_stop_pause); !are_all_over();) {
       const Instant sent = BootClock::now();
-      const auto state = store_.inspect(stop_.lock, store_deadline(settings_), {});
+      const auto state = store_.inspect(stop_.lock, stop_.context.deadline(), {});
       const bool is_late = BootClock::now() >= limit;
       if (!state && (is_late || !is_transient(state.error().kind))) return Unexpected(state.error());
       if (state) update(*state, sent);
       if (is_late || are_all_over()) break;
       // Most stops are over at once, and must not have to log in to a full server again.
       const bool is_long = BootClock::now() - begun_ >= k_silent_stop_wait;
-      const Instant earliest = is_long ? connection_.rest(store_deadline(settings_), {}) : Instant();
+      const Instant earliest = is_long ? connection_.rest(stop_.context.deadline(), {}) : Instant();
       sleep_until(std::min(limit, std::max(earliest, BootClock::now() + pauses.next())), {});
     }
     return {};
@@ -147,7 +147,7 @@ class StopWait {
   // Sets `end` and `warning` of the holds, if the log can be read.
   void read_log() {
     if (asked_wall_ms_ == INT64_MAX) return;
-    const auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
+    const auto page = store_.history().events({asked_wall_ms_}, stop_.context.deadline(), {});
     has_log_ = page && !page->may_be_cut;
     if (!page) return;
     std::map<std::string, AskedHold*> by_id;
@@ -210,7 +210,7 @@ class StopWait {
     event.who = hold.holder.who;
     event.by = stop_.request.by;
     event.reason = stop_.request.reason;
-    static_cast<void>(store_.history().record(event, store_deadline(settings_), {}));
+    static_cast<void>(store_.history().record(event, stop_.context.deadline(), {}));
   }
 
   const StopContext& stop_;

@@ -50,12 +50,11 @@ std::string waited_for(const Busy& busy, bool on_terminal) {
 
 }  // namespace
 
-WaitProgress::WaitProgress(const Messenger& say, std::string name, std::string store, Instant since)
-    : say_(say),
+WaitProgress::WaitProgress(const Context& context, std::string name, Instant since)
+    : context_(context),
       name_(std::move(name)),
-      store_(std::move(store)),
       since_(since),
-      on_terminal_(!say.quiet() && isatty(STDERR_FILENO) == 1) {}
+      on_terminal_(!context.say.quiet() && isatty(STDERR_FILENO) == 1) {}
 
 WaitProgress::~WaitProgress() {
   if (shown_) draw(k_clear_line);
@@ -64,16 +63,15 @@ WaitProgress::~WaitProgress() {
 Instant WaitProgress::operator()(const Busy& busy) {
   if (!busy.why_polling.empty() && !std::exchange(polling_told_, true)) {
     if (std::exchange(shown_, false)) draw(k_clear_line);
-    say_.tell(about(name_, busy.why_polling + ", so klock looks again and again until it is free", store_,
-                    "klock doctor shows why"));
+    context_.tell(name_, busy.why_polling + ", so klock looks again and again until it is free",
+                  "klock doctor shows why");
   }
-  if (!on_terminal_ && !say_.verbose()) return k_never;
+  if (!on_terminal_ && !context_.say.verbose()) return k_never;
   const std::string holder = waited_for(busy, on_terminal_);
   if (!on_terminal_) {
     const std::string& id = busy.holder ? busy.holder->id : holder;
     if (id != last_holder_)
-      say_.explain(about(name_, "waiting for " + holder + ", " + std::to_string(busy.ahead) + " before us",
-                         store_, {}));
+      context_.explain(name_, "waiting for " + holder + ", " + std::to_string(busy.ahead) + " before us");
     last_holder_ = id;
     return k_never;
   }

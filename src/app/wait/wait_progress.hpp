@@ -2,8 +2,8 @@
 // Shows the user which holder klock is waiting for.
 #pragma once
 
+#include "app/context.hpp"
 #include "lease/wait_loop.hpp"
-#include "output/message.hpp"
 
 #include <string>
 
@@ -14,7 +14,7 @@ namespace klock {
 // If klock has to poll the store, a message says so once.
 class WaitProgress {
  public:
-  WaitProgress(const Messenger& say, std::string name, std::string store, Instant since);
+  WaitProgress(const Context& context, std::string name, Instant since);
   ~WaitProgress();
   WaitProgress(const WaitProgress&) = delete;
   WaitProgress& operator=(const WaitProgress&) = delete;
@@ -23,9 +23,8 @@ class WaitProgress {
   Instant operator()(const Busy& busy);
 
  private:
-  const Messenger& say_;
+  const Context& context_;
   const std::string name_;
-  const std::string store_;
   const Instant since_;
   const bool on_terminal_;
   bool shown_ = false;

@@ -69,14 +69,8 @@ void report_busy(const Context& context, const std::string& name, const Busy& bu
                                : "it does not wait because of '" + wait.typed + "' in " + wait.where;
   const std::string what =
       items > 1 && !busy.pause ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
-  const std::string text = about(name, what, context.store->describe(),
-                                 busy.pause            ? k_resume_hint
-                                 : waited || busy.full ? ""
-                                                       : hint);
-  if (status == k_exit_ok)
-    context.say.explain(text);
-  else
-    context.say.tell(text);
+  const std::string advice = busy.pause ? k_resume_hint : waited || busy.full ? "" : hint;
+  status == k_exit_ok ? context.explain(name, what, advice) : context.tell(name, what, advice);
 }
 
 ExitResult interruption(int signal) {
@@ -87,8 +81,7 @@ ExitResult interruption(int signal) {
 ExitResult report_interruption(const Context& context, const std::string& name, SignalReader& signals) {
   const auto signal = signals.take();
   const int number = signal ? static_cast<int>(signal->ssi_signo) : SIGTERM;
-  context.say.explain(
-      about(name, "interrupted by " + signal_name(number) + " while waiting", context.store->describe(), {}));
+  context.explain(name, "interrupted by " + signal_name(number) + " while waiting");
   return interruption(number);
 }
 

@@ -4,9 +4,9 @@
 #include "app/run/run.hpp"
 #include "commands/commands.hpp"
 #include "util/exit_status.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/threads/shared_memory.hpp"
 
-#include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
@@ -67,8 +67,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     KLOCK_CHECK(print_item_states(batch, context));
     return ExitResult{k_exit_ok};
   }
-  if (const Fd null(open("/dev/null", O_RDONLY | O_CLOEXEC)); !null || dup2(null.get(), STDIN_FILENO) < 0)
-    return system_failure("cannot open /dev/null", errno);
+  if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
   const RunOutcome outcome =
       perform_run(request, context, signals, [&](Run& run) { return call_steps(run, batch); });

@@ -9,6 +9,7 @@
 #include "app/jobs/output_file.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
+#include "app/run/start_hint.hpp"
 #include "app/wait/wait_progress.hpp"
 #include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
@@ -28,7 +29,6 @@
 #include <sys/wait.h>
 
 #include <cerrno>
-#include <cstring>
 
 namespace klock {
 namespace {
@@ -50,9 +50,9 @@ int become_command(const FlockRequest& request) {
   if (!output) return report_failure(request.flags, request.name, output.error());
   const Fd messages(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   if (redirect_output(output->fd())) execvp(argv[0], argv.data());
-  const std::string why = std::strerror(errno);
+  const std::string why = describe_failed_start(words[0], errno);
   redirect_output(messages.get());
-  report_failure(request.flags, request.name, {ErrorKind::system, "cannot run " + words[0] + ": " + why});
+  report_failure(request.flags, request.name, {ErrorKind::system, why});
   return k_exit_unavailable;
 }
 

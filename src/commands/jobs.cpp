@@ -5,13 +5,13 @@
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "commands/commands.hpp"
+#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
 #include "util/environment.hpp"
 #include "util/exit_status.hpp"
 #include "util/text/join.hpp"
 
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -33,10 +33,9 @@ Result<int> forget_job(const Context& context, const std::string& name) {
 }
 
 std::string table_of_jobs(const std::vector<JobStatus>& jobs, bool with_output) {
-  winsize size{};
-  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0) return jobs_table(jobs, false, 0, with_output);
+  if (isatty(STDOUT_FILENO) == 0) return jobs_table(jobs, false, 0, with_output);
   const bool has_colour = variable_text("NO_COLOR").empty() && variable_text("TERM") != "dumb";
-  return jobs_table(jobs, has_colour, size.ws_col > 0 ? size.ws_col : 80, with_output);
+  return jobs_table(jobs, has_colour, terminal_size(STDOUT_FILENO).width, with_output);
 }
 
 // One message for each of `patterns` that leaves nothing to check.

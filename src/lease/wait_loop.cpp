@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "lease/wait_loop.hpp"
 
-#include "util/backoff.hpp"
-
 #include <algorithm>
 
 namespace klock {
@@ -241,7 +239,7 @@ class Wait {
   bool has_failed_ = false;                       // an attempt has failed since the last answer
   Duration request_time_ = k_least_request_time;  // the time that a request gets even past the limit
   Error error_{ErrorKind::internal, {}};          // why the store is unreachable
-  Backoff pauses_{milliseconds(50), milliseconds(1000)};
+  Backoff pauses_ = k_outage_pauses;
 };
 
 }  // namespace

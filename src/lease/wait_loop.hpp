@@ -3,6 +3,7 @@
 #pragma once
 
 #include "lease/lock_store.hpp"
+#include "util/backoff.hpp"
 
 #include <algorithm>
 #include <functional>
@@ -12,6 +13,8 @@ namespace klock {
 // How long the first request may take even beyond the limit of the wait, so that `-w 10ms` gets an answer
 // from a store that is far away.
 inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
+// The pauses between the attempts to reach a store that is away.
+inline constexpr Backoff k_outage_pauses(Milliseconds(50), Milliseconds(1000));
 
 struct WaitPolicy {
   bool wait = true;              // false: one attempt (-n)

@@ -3,6 +3,8 @@
 
 #include "util/text/unicode.hpp"
 
+#include <sys/ioctl.h>
+
 #include <algorithm>
 
 namespace klock {
@@ -29,6 +31,12 @@ Extent extent_of(std::string_view text, std::size_t width) {
 }
 
 }  // namespace
+
+ScreenSize terminal_size(int fd, ScreenSize otherwise) {
+  winsize size{};
+  if (ioctl(fd, TIOCGWINSZ, &size) != 0) return otherwise;
+  return {size.ws_col > 0 ? size.ws_col : otherwise.width, size.ws_row > 0 ? size.ws_row : otherwise.height};
+}
 
 std::size_t display_width(std::string_view text) {
   return extent_of(text, std::string_view::npos).columns;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Measures and fits text in terminal columns. The text must already be safe for a terminal
-// (output/escape.hpp).
+// Measures a terminal, and measures and fits text in its columns. The text must already be safe for a
+// terminal (output/escape.hpp).
 #pragma once
 
 #include <cstddef>
@@ -8,6 +8,13 @@
 #include <string_view>
 
 namespace klock {
+
+struct ScreenSize {
+  std::size_t width = 80;
+  std::size_t height = 24;
+};
+// The size of the terminal on `fd`. A number that is unknown, as without a terminal, is that of `otherwise`.
+ScreenSize terminal_size(int fd, ScreenSize otherwise = {});
 
 // The number of columns that `text` takes. A wide East Asian character or an emoji takes two columns, and a
 // combining mark takes none.

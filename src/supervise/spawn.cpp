@@ -81,12 +81,6 @@ std::uint64_t pending_signals(int status) {
   return pending;
 }
 
-bool point_stdin_to_nothing() {
-  const int fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-  if (fd == STDIN_FILENO) return fcntl(fd, F_SETFD, 0) == 0;
-  return fd >= 0 && dup2(fd, STDIN_FILENO) >= 0;
-}
-
 // Puts the child into its process group, and ties its life to the guard's. Only makes system calls.
 bool enter_group(const ChildArguments& setup) {
   setup.shared.command.store(getpid());

@@ -4,7 +4,7 @@ import statistics
 import subprocess
 import time
 
-from postgres import Postgres
+from setups import postgres_server
 from support.proc import descendants, memory_of
 
 SHELLS = ("bash", "dash")  # GNU parallel starts its caller's shell for each item
@@ -90,11 +90,8 @@ def shared_items(bench, report, calls, database):
 
 
 def each(bench, report):
-    with Postgres({"fsync": "on", "max_connections": 100}, hba=["local all all trust", "host all app 127.0.0.1/32 scram-sha-256"],
-                  roles={"app": "bench"}) as database:
-        bench.env["PGPASSWORD"] = "bench"
-        urls = {"local": f"local:{bench.directory}/items", "Redis": bench.server.url,
-                "PostgreSQL": f"postgres://app@127.0.0.1:{database.port}/app"}
+    with postgres_server(bench, max_connections=100) as database:
+        urls = {"local": f"local:{bench.directory}/items", "Redis": bench.server.url, "PostgreSQL": database.url}
         calls = {store: [bench.klock, "each", "-q", "--url", url] for store, url in urls.items()}
         new_items(bench, report, calls)
         shared_items(bench, report, calls, database)

@@ -109,7 +109,8 @@ class Run:
                 yield Figure(f"processor time for {row} of 500 local readers", who, many / statistics.median(some), many)
 
     def postgres(self) -> Iterator[Figure]:
-        with setups.postgres_server(self.bench) as url:
+        with setups.postgres_server(self.bench) as server:
+            url = server.url
             self.bench.output(*self.tool(KLOCK, url)("run"), TRUE)  # creates the schema
             # A klock before 0.2.0 refuses the URL.
             klocks = {key: tool for key, tool in self.tools({"PostgreSQL": url}).items()

@@ -37,14 +37,15 @@ def tls_server(bench: Bench) -> Iterator[tuple[RedisServer, str]]:
 
 
 @contextlib.contextmanager
-def postgres_server(bench: Bench) -> Iterator[str]:
-    """The URL of a server that flushes its commits, as etcd does, and has the floors' tables. Meanwhile its password is set."""
-    with Postgres({"fsync": "on"}, hba=["local all all trust", "host all app 127.0.0.1/32 scram-sha-256"], roles={"app": "bench"}) as server:
+def postgres_server(bench: Bench, **settings: int) -> Iterator[Postgres]:
+    """A server that flushes its commits, as etcd does, and has the floors' tables. Meanwhile its password is set."""
+    with Postgres({"fsync": "on", **settings}, hba=["local all all trust", "host all app 127.0.0.1/32 scram-sha-256"],
+                  roles={"app": "bench"}) as server:
         server.psql("CREATE TABLE floor (name text PRIMARY KEY, token text, ends timestamptz)",
                     "CREATE TABLE floor_queue (ticket bigserial PRIMARY KEY, holds boolean)", user="app")
         bench.env["PGPASSWORD"] = "bench"
         try:
-            yield server.url
+            yield server
         finally:
             del bench.env["PGPASSWORD"]
 

@@ -14,7 +14,6 @@
 #include "util/exit_status.hpp"
 
 #include <cerrno>
-#include <cstring>
 
 namespace klock {
 namespace {
@@ -67,7 +66,7 @@ int forecast_start(const std::string& name, const Context& context, const Plan& 
   const std::string& word = plan.missing ? plan.missing->program : plan.job.argv[0];
   const int error = plan.missing ? plan.missing->error : interpreter_error(word);
   if (error == 0) return k_exit_ok;
-  report.forecast = {Forecast::Action::fail, "cannot run " + word + ": " + std::strerror(error)};
+  report.forecast = {Forecast::Action::fail, describe_failed_start(word, error)};
   context.tell(name, report.forecast.reason,
                plan.missing ? missing_program_hint(word) : failed_exec_hint(word, error));
   if (plan.is_for_file) return k_exit_unavailable;

@@ -16,16 +16,21 @@ std::vector<LockName> locks_of_items(const Batch& batch, const Items& items) {
   return locks;
 }
 
+Result<std::vector<bool>> are_marked(const Batch& batch, const Context& context,
+                                     const std::vector<LockName>& locks, Interrupt interrupt) {
+  KLOCK_TRY(markers, context.store->markers());
+  return markers->are_marked(locks, batch.once_key, context.deadline(), interrupt);
+}
+
 // A user may have the right to take locks, and so to read marks, but not to inspect locks.
-Result<Inspection> inspect_locks(const Batch& batch, const Context& context, const Items& items,
+Result<Inspection> inspect_locks(const Batch& batch, const Context& context, std::vector<LockName> locks,
                                  Interrupt interrupt) {
-  std::vector<LockName> locks = locks_of_items(batch, items);
   locks.push_back(batch.names.batch());
   auto states = context.store->inspect_each(locks, context.deadline(), interrupt);
   if (!states && states.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     KLOCK_TRY(markers, context.store->markers());
     KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, context.deadline()));
-    return Inspection{{}, std::vector<LockState>(items.size()), std::move(pause)};
+    return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
   KLOCK_CHECK(states);
   const LockState name = std::move(states->back());
@@ -50,15 +55,15 @@ Status append_states(const Batch& batch, const Context& context, const Items& it
 
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt) {
-  KLOCK_TRY(markers, context.store->markers());
-  return markers->are_marked(locks_of_items(batch, items), batch.once_key, context.deadline(), interrupt);
+  return are_marked(batch, context, locks_of_items(batch, items), interrupt);
 }
 
 // The marks are read last, so that an item that ends in between is not taken for pending.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt) {
-  KLOCK_TRY(inspection, inspect_locks(batch, context, items, interrupt));
-  KLOCK_TRY(marked, read_marks(batch, context, items, interrupt));
+  const std::vector<LockName> locks = locks_of_items(batch, items);
+  KLOCK_TRY(inspection, inspect_locks(batch, context, locks, interrupt));
+  KLOCK_TRY(marked, are_marked(batch, context, locks, interrupt));
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
     inspection.states.push_back(marked[i]                           ? ItemState::done

@@ -194,7 +194,7 @@ class Dispatcher {
   Instant idle_at_{};
   int idle_inspections_ = 0;
   std::optional<Instant> away_since_;
-  Backoff outage_pauses_{Milliseconds(50), Milliseconds(1000)};
+  Backoff outage_pauses_ = k_outage_pauses;
 
   // Why the call ends early, in the order of precedence.
   int signal_ = 0;

@@ -6,8 +6,6 @@
 #include "app/run/start_hint.hpp"
 #include "util/text/unicode.hpp"
 
-#include <cstring>
-
 namespace klock {
 namespace {
 
@@ -76,7 +74,7 @@ Result<ItemResult> item_steps(const Batch& batch, Run& run, int kept_fd,
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
   if (missing)
     return report_failed_item(batch, run.context(), *run.request.item,
-                              "cannot run " + missing->program + ": " + std::strerror(missing->error),
+                              describe_failed_start(missing->program, missing->error),
                               missing_program_hint(missing->program));
   run.plan.job.output_fd = batch.output_fd;
   run.plan.job.kept_fds = {kept_fd};

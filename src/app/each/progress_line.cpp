@@ -6,7 +6,6 @@
 #include "util/interrupt.hpp"
 
 #include <poll.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 namespace klock {
@@ -49,9 +48,7 @@ Instant ProgressLine::update(const ItemCounts& counts) {
     first_ = counts;
     begun_ = now;
   }
-  winsize size{};
-  const std::size_t width =
-      ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0 ? size.ws_col : 80;
+  const std::size_t width = terminal_size(STDERR_FILENO).width;
   const std::string text = progress_text(counts, *first_, now - begun_);
   std::string line = "klock: " + about(name_, text, {}, {});
   if (display_width(line) > width) line = text.substr(0, width);

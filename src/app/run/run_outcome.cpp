@@ -143,8 +143,8 @@ void RunOutcome::not_run(const std::string& why, int status, const std::string& 
 
 void RunOutcome::cannot_run(const std::string& program, int error, const std::string& hint,
                             const Teller& tell) {
-  not_run("cannot run " + program + ": " + std::strerror(error),
-          error == ENOENT ? k_exit_not_found : k_exit_cannot_execute, hint, tell);
+  not_run(describe_failed_start(program, error), error == ENOENT ? k_exit_not_found : k_exit_cannot_execute,
+          hint, tell);
 }
 
 void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const std::string& program,

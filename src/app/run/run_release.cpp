@@ -38,8 +38,7 @@ class Release {
         signals_(run.signals),
         claims_(run.plan.claims),
         marker_limit_(limit_for_late_marker(run, job)),
-        limit_(limit),
-        is_item_(run.request.item.has_value()) {}
+        limit_(limit) {}
 
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
@@ -75,7 +74,6 @@ class Release {
   const std::vector<Claim>& claims_;
   const Instant marker_limit_;
   const Instant limit_;  // for a release that writes no marker
-  const bool is_item_;
   bool owes_marker_ = false;
   bool has_marked_ = false;
   const Instant begun_ = BootClock::now();
@@ -122,7 +120,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
     if (!gives_up()) continue;
-    if (!is_item_) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
+    if (!claim_of(lock).in_series)
+      return unconfirmed(lock, complete, "interrupted before the release was confirmed");
     // A signal to a batch often meets the release of an item, which would be done again without its marker.
     interrupt = {};
     deadline = std::min(deadline, context_.deadline());

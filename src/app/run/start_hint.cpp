@@ -4,6 +4,7 @@
 #include "output/shell_quote.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/program.hpp"
+#include "util/result.hpp"
 #include "util/small_file.hpp"
 #include "util/text/split.hpp"
 
@@ -64,6 +65,10 @@ std::string interpreter_of(const std::string& word) {
 }
 
 }  // namespace
+
+std::string describe_failed_start(const std::string& program, int error) {
+  return system_failure("cannot run " + program, error).error.what;
+}
 
 std::string missing_program_hint(const std::string& word) {
   if (word.empty()) return "the command is an empty word";

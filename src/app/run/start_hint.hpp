@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: MIT
-// Hints for the user about a command that could not be started.
+// Messages and hints for the user about a command that could not be started.
 #pragma once
 
 #include <string>
 
 namespace klock {
 
-// In the functions of this header, `word` is the command's first word as typed, and the result is "" if there
-// is no advice. They read files, so call them only after a failure, or for --dry-run.
+// Returns "cannot run PROGRAM: ...", with the text of the errno value `error`.
+std::string describe_failed_start(const std::string& program, int error);
+
+// In the other functions of this header, `word` is the command's first word as typed, and the result is "" if
+// there is no advice. They read files, so call them only after a failure, or for --dry-run.
 
 // The hint for a program that find_program() has not found.
 std::string missing_program_hint(const std::string& word);

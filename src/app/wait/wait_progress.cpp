@@ -2,12 +2,12 @@
 #include "app/wait/wait_progress.hpp"
 
 #include "config/values/duration.hpp"
+#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "util/text/unicode.hpp"
 #include "util/text/wall_time.hpp"
 
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 namespace klock {
@@ -22,11 +22,6 @@ constexpr std::string_view k_clear_line = "\r\033[K";
 void draw(std::string_view text) {
   // A write error is ignored: the wait goes on without its progress line.
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) return;
-}
-
-std::size_t columns() {
-  winsize size{};
-  return ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 1 ? size.ws_col - 1u : 79u;
 }
 
 // Describes `holder` briefly, as the progress line must fit the width of the terminal.
@@ -80,7 +75,7 @@ Instant WaitProgress::operator()(const Busy& busy) {
   const auto waited = std::chrono::floor<seconds>(now - since_);
   std::string line = "klock: " + escape_text(name_) + ": waiting " + format_duration(waited) + ", position " +
                      std::to_string(busy.ahead + 1) + ": " + holder;
-  draw(std::string(k_clear_line).append(first_bytes(line, columns())));
+  draw(std::string(k_clear_line).append(first_bytes(line, terminal_size(STDERR_FILENO).width - 1)));
   shown_ = true;
   return now + seconds(1);
 }

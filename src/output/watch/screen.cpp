@@ -1,21 +1,19 @@
 // SPDX-License-Identifier: MIT
 #include "output/watch/screen.hpp"
 
-#include "output/display_width.hpp"
+#include "util/environment.hpp"
 #include "util/signal_set.hpp"
+#include "util/text/number.hpp"
 
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <chrono>
-#include <cstring>
 #include <string_view>
 
 namespace klock {
@@ -51,16 +49,10 @@ std::string compose(const std::vector<FrameLine>& lines, std::size_t width, bool
 }  // namespace
 
 ScreenSize screen_size() {
-  ScreenSize size;
-  winsize window{};
-  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col != 0 && window.ws_row != 0)
-    return {window.ws_col, window.ws_row};
-  const char* const columns = getenv("COLUMNS");
-  unsigned short width = 0;
-  if (columns && std::from_chars(columns, columns + std::strlen(columns), width).ec == std::errc{} &&
-      width != 0)
-    size.width = width;
-  return size;
+  if (const ScreenSize size = terminal_size(STDOUT_FILENO, {0, 0}); size.width > 0 && size.height > 0)
+    return size;
+  const auto width = leading_number<unsigned short>(variable_text("COLUMNS"));
+  return width > 0 ? ScreenSize{.width = width} : ScreenSize();
 }
 
 // Opens the terminal anew for non-blocking writes, because O_NONBLOCK on standard output would affect other

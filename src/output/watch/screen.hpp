@@ -2,6 +2,7 @@
 // Full-screen use of the terminal, for `klock watch`.
 #pragma once
 
+#include "output/display_width.hpp"
 #include "output/watch/watch_frame.hpp"
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
@@ -9,7 +10,6 @@
 
 #include <termios.h>
 
-#include <cstddef>
 #include <optional>
 #include <string>
 #include <vector>
@@ -18,10 +18,6 @@ namespace klock {
 
 // The columns and lines of the terminal on standard output. Without a terminal the size is 80 x 24, except
 // that the variable COLUMNS may set the width.
-struct ScreenSize {
-  std::size_t width = 80;
-  std::size_t height = 24;
-};
 ScreenSize screen_size();
 
 // Controls the terminal on standard input and output. After enter(), it shows the alternate screen without a

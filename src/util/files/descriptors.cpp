@@ -108,6 +108,12 @@ bool redirect_output(int fd) {
   return fd < 0 || (dup2(fd, STDOUT_FILENO) >= 0 && dup2(fd, STDERR_FILENO) >= 0);
 }
 
+bool point_stdin_to_nothing() {
+  Fd null(open("/dev/null", O_RDONLY | O_CLOEXEC));
+  if (null.get() == STDIN_FILENO) return fcntl(null.release(), F_SETFD, 0) == 0;
+  return null && dup2(null.get(), STDIN_FILENO) >= 0;
+}
+
 void detach_stdio(int harmless) {
   Fd null(open("/dev/null", O_RDWR | O_CLOEXEC));
   const int source = null ? null.get() : harmless;

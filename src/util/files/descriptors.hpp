@@ -36,6 +36,8 @@ void close_all_but(const std::vector<int>& kept);
 // Makes descriptors 1 and 2 copies of `fd`, which is above 2, or does nothing for -1. Only makes system
 // calls. Returns false, with errno, on failure.
 bool redirect_output(int fd);
+// Likewise, but points descriptor 0 at /dev/null.
+bool point_stdin_to_nothing();
 
 // Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, they become copies of `harmless`, which
 // must be a descriptor that nothing can be written to.

@@ -47,4 +47,16 @@ inline Unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, st
 Unexpected<Fault> interrupted_fault();
 Unexpected<Fault> timeout_fault();
 Unexpected<Fault> closed_fault();
+
+// Drops the cause of a fault, for a caller that only reports the error.
+template <class T>
+Result<T> plain(Io<T> done) {
+  if (!done && done.error().cause == Cause::interrupted) done = interrupted_fault();
+  if (!done) return Unexpected(std::move(done).error().error);
+  if constexpr (std::is_void_v<T>)
+    return {};
+  else
+    return *std::move(done);
+}
+
 }  // namespace klock

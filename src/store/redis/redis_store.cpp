@@ -26,11 +26,6 @@ namespace {
 
 constexpr std::size_t k_batch = 1000;  // list() reads this many locks in one batch
 
-Error plain_error(Fault&& fault) {
-  if (fault.cause == Cause::interrupted) return Error{ErrorKind::unreachable, "interrupted"};
-  return std::move(fault.error);
-}
-
 class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore, Connections {
  public:
   Store(Topology topology, const std::string& prefix, Scripting scripting)
@@ -98,6 +93,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   Client common_client(const IdleConnections& idle = {}) const {
     return Client(topology_, index_key(prefix_), {}, role_check_, idle);
   }
+  LockReader new_reader() const { return {topology_, prefix_, role_check_, idle_}; }
 
   const Topology topology_;
   const std::string prefix_;
@@ -108,22 +104,17 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
-  auto states = LockReader(topology_, prefix_, role_check_, idle_).read({lock}, deadline, interrupt);
-  if (!states) return Unexpected(plain_error(std::move(states).error()));
-  auto& state = states->front();
-  if (!state) return Unexpected(plain_error(std::move(state).error()));
-  return *std::move(state);
+  KLOCK_TRY(states, plain(new_reader().read({lock}, deadline, interrupt)));
+  return plain(std::move(states.front()));
 }
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
-  auto readings =
-      LockReader(topology_, prefix_, role_check_, idle_).read(locks, deadline, interrupt, QueueDetail::brief);
-  if (!readings) return Unexpected(plain_error(std::move(readings).error()));
+  KLOCK_TRY(readings, plain(new_reader().read(locks, deadline, interrupt, QueueDetail::brief)));
   std::vector<LockState> states;
-  for (auto& state : *readings) {
-    if (!state) return Unexpected(plain_error(std::move(state).error()));
-    states.push_back(*std::move(state));
+  for (auto& reading : readings) {
+    KLOCK_TRY(state, plain(std::move(reading)));
+    states.push_back(std::move(state));
   }
   return states;
 }
@@ -148,21 +139,18 @@ Io<std::vector<LockName>> Store::known_locks(Instant deadline, Interrupt interru
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
   const KeptConnection connection(*this);
-  LockReader reader(topology_, prefix_, role_check_, idle_);
-  auto locks = known_locks(deadline, interrupt);
-  if (!locks) return Unexpected(plain_error(std::move(locks).error()));
-  std::erase_if(*locks, [&](const LockName& lock) {
+  LockReader reader = new_reader();
+  KLOCK_TRY(locks, plain(known_locks(deadline, interrupt)));
+  std::erase_if(locks, [&](const LockName& lock) {
     const auto name = plain_name(prefix_, lock.key);
     return name && !matches(*name, pattern);
   });
   std::vector<LockState> states;
-  for (auto from = locks->begin(); from != locks->end();) {
-    const auto to = from + std::min<std::ptrdiff_t>(k_batch, locks->end() - from);
-    auto some = reader.read({from, to}, deadline, interrupt);
-    if (!some) return Unexpected(plain_error(std::move(some).error()));
-    for (auto& state : *some) {
-      if (!state && is_command_refused(state.error()))
-        return Unexpected(plain_error(std::move(state).error()));
+  for (auto from = locks.begin(); from != locks.end();) {
+    const auto to = from + std::min<std::ptrdiff_t>(k_batch, locks.end() - from);
+    KLOCK_TRY(some, plain(reader.read({from, to}, deadline, interrupt)));
+    for (auto& state : some) {
+      if (!state && is_command_refused(state.error())) KLOCK_CHECK(plain(state));
       if (!state && is_transient(state.error().error.kind)) {
         const Error& why = state.error().error;
         if (!role_check_.on_stale_read) return Unexpected(why);
@@ -186,62 +174,53 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, role_check_, idle_);
-  auto stored = client.command({"GET", once}, deadline, Interrupt{});
-  if (!stored) return Unexpected(plain_error(std::move(stored).error()));
-  if (stored->type == Reply::Type::nil) return std::nullopt;
-  auto left = client.command({"PTTL", once}, deadline, Interrupt{});
-  if (!left) return Unexpected(plain_error(std::move(left).error()));
-  return parse_marker(key, stored->text, left->integer);
+  KLOCK_TRY(stored, plain(client.command({"GET", once}, deadline, Interrupt{})));
+  if (stored.type == Reply::Type::nil) return std::nullopt;
+  KLOCK_TRY(left, plain(client.command({"PTTL", once}, deadline, Interrupt{})));
+  return parse_marker(key, stored.text, left.integer);
 }
 
 Result<std::vector<bool>> Store::are_marked(const std::vector<LockName>& locks, const std::string& key,
                                             Instant deadline, Interrupt interrupt) {
-  auto marked =
-      LockReader(topology_, prefix_, role_check_, idle_).are_marked(locks, key, deadline, interrupt);
-  if (!marked) return Unexpected(plain_error(std::move(marked).error()));
-  return *std::move(marked);
+  return plain(new_reader().are_marked(locks, key, deadline, interrupt));
 }
 
 Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {
   const std::string once = LockKeys(claim.lock.key, prefix_).once_key(claim.once->key);
   const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
   Client client(topology_, once, {}, RoleCheck{});
-  auto answer = client.command({"SET", once, marker_json(claim.who), "PX", keep, "NX"}, deadline, interrupt);
-  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
+  KLOCK_CHECK(
+      plain(client.command({"SET", once, marker_json(claim.who), "PX", keep, "NX"}, deadline, interrupt)));
   return {};
 }
 
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, RoleCheck{});
-  auto answer = client.command({"DEL", once}, deadline, Interrupt{});
-  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
-  return answer->integer == 1;
+  KLOCK_TRY(answer, plain(client.command({"DEL", once}, deadline, Interrupt{})));
+  return answer.integer == 1;
 }
 
 Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) {
   const std::string key = LockKeys(lock.key, prefix_).pause;
   const std::int64_t ms = std::chrono::ceil<Milliseconds>(time).count();
-  auto answer =
+  KLOCK_CHECK(plain(
       Client(topology_, key, {}, RoleCheck{})
-          .command({"SET", key, marker_json(who, wall_ms() + ms), "PX", std::to_string(ms)}, deadline, {});
-  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
+          .command({"SET", key, marker_json(who, wall_ms() + ms), "PX", std::to_string(ms)}, deadline, {})));
   return {};
 }
 
 Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) {
   Client client = common_client(idle_);
-  auto jobs = JobRecords{client, jobs_key(prefix_), deadline, interrupt}.read(name.empty() ? JobRecords::k_all
-                                                                                           : name);
-  if (!jobs) return Unexpected(plain_error(std::move(jobs).error()));
-  return *std::move(jobs);
+  return plain(JobRecords{client, jobs_key(prefix_), deadline, interrupt}.read(
+      name.empty() ? JobRecords::k_all : name));
 }
 
 Status Store::append_to_job(const std::string& name, const std::string& lines, Instant deadline) {
   Client client = common_client();
   const std::string key = jobs_key(prefix_);
   const JobRecords records{client, key, deadline};
-  if (auto done = records.append(name, lines); !done) return Unexpected(plain_error(std::move(done).error()));
+  KLOCK_CHECK(plain(records.append(name, lines)));
   // Only a new record can be one too many.
   const std::string record = records.read(name).value_or(StoredJobs{}).records[name];
   if (record == lines) records.tidy(JobRecords::k_all);
@@ -259,9 +238,8 @@ bool Store::may_be_releasing(const std::string& key, std::int64_t now_ms, Instan
 }
 
 Result<bool> Store::forget_job(const std::string& name, Instant deadline) {
-  auto answer = common_client().command({"HDEL", jobs_key(prefix_), name}, deadline, {});
-  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
-  return answer->integer == 1;
+  KLOCK_TRY(answer, plain(common_client().command({"HDEL", jobs_key(prefix_), name}, deadline, {})));
+  return answer.integer == 1;
 }
 
 // The texts are the members of a sorted set. All have the same score, so the greatest is the last, whatever
@@ -270,29 +248,25 @@ Result<std::string> Store::raise_newest(const LockName& lock, const std::string&
                                         Interrupt interrupt) {
   const std::string key = LockKeys(lock.key, prefix_).newest;
   Client client(topology_, key, {}, RoleCheck{});
-  auto stored = client.command({"ZRANGE", key, "0", "-1"}, deadline, interrupt);
-  if (!stored) return Unexpected(plain_error(std::move(stored).error()));
-  const std::string greatest = stored->items.empty() ? "" : stored->items.back().text;
+  KLOCK_TRY(stored, plain(client.command({"ZRANGE", key, "0", "-1"}, deadline, interrupt)));
+  const std::string greatest = stored.items.empty() ? "" : stored.items.back().text;
   if (text <= greatest) return greatest;
   const std::string keep = std::to_string(std::chrono::floor<Milliseconds>(k_keep).count());
   Pipeline out;
   out.add({"ZADD", key, "0", text});
   out.add({"PEXPIRE", key, keep});
   out.add({"ZRANGE", key, "-1", "-1"});
-  auto replies = client.commands(out, deadline, interrupt);
-  if (!replies) return Unexpected(plain_error(std::move(replies).error()));
-  for (const Reply& reply : *replies)
-    if (reply.is_error()) return Unexpected(plain_error(fault_of(reply.text)));
+  KLOCK_TRY(replies, plain(client.commands(out, deadline, interrupt)));
+  for (const Reply& reply : replies)
+    if (reply.is_error()) return Unexpected(fault_of(reply.text).error);
   std::vector<std::string_view> removal{"ZREM", key};
-  for (const Reply& lesser : stored->items) removal.push_back(lesser.text);
-  if (!stored->items.empty()) static_cast<void>(client.command(removal, deadline, interrupt));
-  return std::string(replies->back().text_at(0));
+  for (const Reply& lesser : stored.items) removal.push_back(lesser.text);
+  if (!stored.items.empty()) static_cast<void>(client.command(removal, deadline, interrupt));
+  return std::string(replies.back().text_at(0));
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
-  auto findings = redis::examine(topology_, prefix_, ttl, deadline, interrupt);
-  if (!findings) return Unexpected(plain_error(std::move(findings).error()));
-  return *std::move(findings);
+  return plain(redis::examine(topology_, prefix_, ttl, deadline, interrupt));
 }
 
 Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) {
@@ -312,37 +286,35 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
   auto logged = client.call(script_call(note, keys.own(), keys.common()), deadline, interrupt);
   if (!logged && logged.error().error.kind == ErrorKind::refused && !is_counted(event.kind))
     TransactionLog(topology_, keys, client, deadline - BootClock::now()).write(event, interrupt);
-  if (!logged) return Unexpected(plain_error(std::move(logged).error()));
+  KLOCK_CHECK(plain(std::move(logged)));
   return {};
 }
 
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
   const KeptConnection connection(*this);
   Client client = common_client(idle_);
-  auto page = read_events(client, prefix_, query, deadline, interrupt);
-  if (!page) return Unexpected(plain_error(std::move(page).error()));
-  if (!query.find_expired) return *std::move(page);
+  KLOCK_TRY(page, plain(read_events(client, prefix_, query, deadline, interrupt)));
+  if (!query.find_expired) return page;
   // A user who may not read the statistics still gets the log.
   std::vector<Event> overdue =
       read_statistics(client, prefix_, deadline, interrupt).value_or(Counted{}).overdue;
   std::erase_if(overdue, [&](const Event& hold) { return query.known_expired.contains(hold_key(hold)); });
-  LockReader reader(topology_, prefix_, role_check_, idle_);
+  LockReader reader = new_reader();
   std::vector<Event> expired =
       confirm_expired(std::move(overdue), reader, client, prefix_, deadline, interrupt);
   std::erase_if(expired, [](const Event& hold) { return hold.result_only; });
-  page->merge(expired);
-  return *std::move(page);
+  page.merge(expired);
+  return page;
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
   const KeptConnection connection(*this);
   Client client = common_client(idle_);
-  auto counted = read_statistics(client, prefix_, deadline, interrupt);
-  if (!counted) return Unexpected(plain_error(std::move(counted).error()));
-  LockReader reader(topology_, prefix_, role_check_, idle_);
-  add_to_groups(counted->groups,
-                confirm_expired(std::move(counted->overdue), reader, client, prefix_, deadline, interrupt));
-  return std::move(counted->groups);
+  KLOCK_TRY(counted, plain(read_statistics(client, prefix_, deadline, interrupt)));
+  LockReader reader = new_reader();
+  add_to_groups(counted.groups,
+                confirm_expired(std::move(counted.overdue), reader, client, prefix_, deadline, interrupt));
+  return std::move(counted.groups);
 }
 
 std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
@@ -361,17 +333,15 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   Client client(topology_, keys.key, {}, RoleCheck{});
   // Check the server's role with a harmless command first. If the script were sent together with the check, a
   // server in the wrong role would run it all the same.
-  if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
-    if (pong.error().cause != Cause::no_permission) return Unexpected(plain_error(std::move(pong).error()));
-  }
+  auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{});
+  if (!pong && pong.error().cause != Cause::no_permission) KLOCK_CHECK(plain(std::move(pong)));
   const auto call = [&](const auto& arguments) {
     return client.call(script_call(arguments, keys.own(), keys.common()), deadline, Interrupt{});
   };
-  auto answer = request.how == EvictionRequest::How::ask
-                    ? call(scripts::Ask{.fingerprint = shown.fingerprint, .request = json})
-                    : call(scripts::Remove{.fingerprint = shown.fingerprint, .request = json});
-  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
-  return parse_eviction_reply(*answer);
+  KLOCK_TRY(answer, plain(request.how == EvictionRequest::How::ask
+                              ? call(scripts::Ask{.fingerprint = shown.fingerprint, .request = json})
+                              : call(scripts::Remove{.fingerprint = shown.fingerprint, .request = json})));
+  return parse_eviction_reply(answer);
 }
 
 // Wakes the waiters of another program whose lock we have removed, as that program's release would have done.
@@ -379,14 +349,12 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);
-    auto pushed = client.call(script_call(scripts::Signal{}, {*list}), deadline, Interrupt{});
-    if (!pushed) return Unexpected(plain_error(std::move(pushed).error()));
+    KLOCK_CHECK(plain(client.call(script_call(scripts::Signal{}, {*list}), deadline, Interrupt{})));
   }
   if (const auto signal = signal_of(lock.key, removed.client)) {
     // A Cluster passes a published message to all its servers, so it does not matter which server gets it.
-    auto sent = Client(topology_, lock.key)
-                    .command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{});
-    if (!sent) return Unexpected(plain_error(std::move(sent).error()));
+    KLOCK_CHECK(plain(Client(topology_, lock.key)
+                          .command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{})));
   }
   return {};
 }

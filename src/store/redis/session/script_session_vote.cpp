@@ -4,13 +4,6 @@
 #include "store/redis/session/script_session.hpp"
 
 namespace klock::redis {
-namespace {
-
-Unexpected<Error> error_of(Fault&& fault) {
-  return Unexpected(std::move(fault.error));
-}
-
-}  // namespace
 
 Result<Attempt> ScriptSession::vote(Instant deadline, Interrupt interrupt) {
   one_of_several_ = true;
@@ -34,9 +27,8 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
   const std::string time = std::to_string(waited.count());
   const scripts::Settle arguments{
       .token = token_, .fence = fence_, .waited = time, .ttl = ttl_, .job = job_start_};
-  auto answer = client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt);
-  if (!answer) return error_of(std::move(answer).error());
-  return is_settled(*answer);
+  const ScriptCall call = script_call(arguments, keys_.own(), keys_.common());
+  return plain(client_.call(call, deadline, interrupt)).transform(is_settled);
 }
 
 Result<Released> ScriptSession::return_vote(Instant deadline, Interrupt interrupt) {
@@ -59,8 +51,7 @@ Status ScriptSession::note(EventKind kind, const std::string& reason, Millisecon
                                 .details = details_,
                                 .reason = reason,
                                 .waited = time};
-  auto logged = client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt);
-  if (!logged) return error_of(std::move(logged).error());
+  KLOCK_CHECK(plain(client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt)));
   return {};
 }
 

@@ -48,7 +48,8 @@ Unexpected<Fault> interrupted_fault();
 Unexpected<Fault> timeout_fault();
 Unexpected<Fault> closed_fault();
 
-// Drops the cause of a fault, for a caller that only reports the error.
+// Drops the cause of a fault, for a caller that only reports the error. An interruption is no server's fault,
+// so its error loses the name of a server that a route may have put in front.
 template <class T>
 Result<T> plain(Io<T> done) {
   if (!done && done.error().cause == Cause::interrupted) done = interrupted_fault();

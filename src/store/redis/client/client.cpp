@@ -18,10 +18,6 @@ constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
 constexpr Duration k_longest_silence = std::chrono::seconds(1);
 
-Unexpected<Fault> unexpected_reply() {
-  return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
-}
-
 // Returns the script's reply. If the script ran in a transaction, the reply is taken from that of EXEC.
 Io<Reply> script_reply(Received&& received) {
   Reply& reply = received.reply;

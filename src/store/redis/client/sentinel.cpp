@@ -61,8 +61,7 @@ Answer ask(const SentinelUrl& url, const RedisUrl& sentinel, const IdleConnectio
   KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", idle, deadline, interrupt));
   if (reply.type == Reply::Type::nil) return std::nullopt;
   const auto port = port_of(reply.text_at(1));
-  if (!port || !is_plain_host(reply.text_at(0)))
-    return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
+  if (!port || !is_plain_host(reply.text_at(0))) return unexpected_reply();
   RedisUrl server = url.server;
   server.host = reply.text_at(0);
   server.port = *port;

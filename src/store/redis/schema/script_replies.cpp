@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/schema/script_replies.hpp"
 
+#include "store/redis/wire/protocol.hpp"
+
 #include <algorithm>
 
 namespace klock::redis {
@@ -20,6 +22,22 @@ Occupant parse_occupant(std::string_view key, const Reply& holder, std::int64_t 
   return occupant(seen);
 }
 
+HoldReply parse_held(const Reply& reply, Instant deadline) {
+  enum { fence = 1, restarted };
+  return {{.deadline = deadline,
+           .fence = static_cast<std::uint64_t>(reply.number_at(fence)),
+           .fence_restarted = reply.text_at(restarted) == "restarted"}};
+}
+
+HoldReply parse_joined(const Reply& reply, Instant sent_at) {
+  enum { fence = 1, left, token, mode };
+  const Lease lease{.deadline = lease_deadline(sent_at, Milliseconds(reply.number_at(left))),
+                    .fence = static_cast<std::uint64_t>(reply.number_at(fence)),
+                    .joined = true,
+                    .joined_id = Token{reply.at(token).text}.id()};
+  return {lease, reply.at(token).text, reply.at(mode).text};
+}
+
 BusyReply parse_busy(const Reply& reply, std::string_view key) {
   enum { number = 1, ahead, wait, holder, full, answer_due };
   return {.occupant = parse_occupant(key, reply.at(holder), reply.number_at(wait)),
@@ -33,14 +51,9 @@ BusyReply parse_busy(const Reply& reply, std::string_view key) {
 }  // namespace
 
 Result<AcquireReply> parse_acquire_reply(const Reply& reply, const Claim& claim, Instant sent_at) {
-  enum { fence = 1, restarted, left = 2, token, mode };
   const std::string_view word = reply.text_at(0);
-  Lease lease{.fence = static_cast<std::uint64_t>(reply.number_at(fence)),
-              .joined = word == "joined",
-              .fence_restarted = reply.text_at(restarted) == "restarted"};
-  lease.deadline = lease_deadline(sent_at, lease.joined ? Milliseconds(reply.number_at(left)) : claim.ttl);
-  if (lease.joined) lease.joined_id = Token{reply.at(token).text}.id();
-  if (word == "held" || lease.joined) return HoldReply{lease, reply.at(token).text, reply.at(mode).text};
+  if (word == "held") return parse_held(reply, lease_deadline(sent_at, claim.ttl));
+  if (word == "joined") return parse_joined(reply, sent_at);
   if (word == "busy") return parse_busy(reply, claim.lock.key);
   if (word == "forgotten") return ForgottenReply{};
   if (word == "probe") return ProbeReply{};
@@ -97,7 +110,7 @@ std::string_view untidy_after_notes(const Reply& reply) {
 }
 
 Unexpected<Error> unknown_reply() {
-  return failure(ErrorKind::protocol, "unexpected reply from the server");
+  return Unexpected(unexpected_reply().error.error);
 }
 
 }  // namespace klock::redis

@@ -10,8 +10,8 @@
 namespace klock::redis {
 
 struct HoldReply {
-  Lease lease;              // without Lease::acquired_at
-  std::string token, mode;  // of a joined hold
+  Lease lease;                        // without Lease::acquired_at
+  std::string token = {}, mode = {};  // of a joined hold
 };
 struct BusyReply {
   Occupant occupant;

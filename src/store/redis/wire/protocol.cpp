@@ -135,6 +135,10 @@ std::string quoted(std::string_view error) {
 
 }  // namespace
 
+Unexpected<Fault> unexpected_reply() {
+  return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
+}
+
 Error wants_tls(ErrorKind kind) {
   return {kind, "the server expects TLS on this port", "use a URL with TLS, such as rediss://"};
 }

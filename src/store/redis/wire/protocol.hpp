@@ -19,6 +19,8 @@ inline Backoff store_pauses() {
   return {std::chrono::milliseconds(20), std::chrono::milliseconds(500)};
 }
 
+// The fault for a reply that does not have the form that its request calls for.
+Unexpected<Fault> unexpected_reply();
 // The error for a port that expects TLS when the URL has no TLS.
 Error wants_tls(ErrorKind kind);
 // The error for a URL that names a Sentinel as if it were a server with data.

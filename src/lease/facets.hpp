@@ -19,6 +19,11 @@ namespace klock {
 
 struct StoredJobs;
 
+struct MarkerName {
+  LockName lock;
+  std::string key;
+};
+
 // The markers of completed work (Claim::once). Hold::release() writes them.
 class MarkerStore {
  public:
@@ -27,15 +32,18 @@ class MarkerStore {
   // nullopt: there is no such marker.
   virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                                Instant deadline) = 0;
-  // Whether each of `locks` has the marker `key`, in their order. A server gets one request for all.
-  virtual Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
-                                               Instant deadline, Interrupt interrupt) = 0;
+  // Whether each of `markers` exists, in their order. A server gets one request for all.
+  virtual Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
+                                               Interrupt interrupt) = 0;
   // Writes the marker of Claim::once without a hold, unless it exists. Only a store with leases needs this.
   virtual Status add_marker(const Claim& /*claim*/, Instant /*deadline*/, Interrupt /*interrupt*/) {
     return failure(ErrorKind::internal, "this store writes a mark only with the release");
   }
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
+  // Removes those of `markers` that exist. A server gets one request for all. After an error, some may be
+  // gone. Precondition: are_marked() has succeeded.
+  virtual Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) = 0;
 };
 
 // Remembers the newest request of --latest for each lock. The record outlives the request, because an older

@@ -99,11 +99,25 @@ TEST_P(FullClaimConformance, OneRequestFindsTheMarkersOfManyLocksInTheirOrder) {
   auto mine = contend(*store_, once("k"));
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
-  const std::vector<LockName> locks{claim_of("a").lock, claim_of("b'\\%").lock, once("k").lock,
-                                    claim_of("z").lock};
+  const std::vector<MarkerName> asked{{claim_of("a").lock, "k"},
+                                      {claim_of("b'\\%").lock, "k'\\%"},
+                                      {once("k").lock, "k"},
+                                      {once("k").lock, "other"}};
+  EXPECT_EQ(*(*store_->markers())->are_marked(asked, soon(), {}), std::vector({false, false, true, false}));
+}
+
+TEST_P(FullClaimConformance, OneRequestClearsTheNamedMarkersAndNoOthers) {
+  std::vector<MarkerName> all;
+  for (const std::string key : {"a", "b'\\%", "c"}) {
+    auto mine = contend(*store_, once(key));
+    ASSERT_TRUE(take(*mine));
+    EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
+    all.push_back({once(key).lock, key});
+  }
   MarkerStore& markers = **store_->markers();
-  EXPECT_EQ(*markers.are_marked(locks, "k", soon(), {}), std::vector({false, false, true, false}));
-  EXPECT_EQ(*markers.are_marked(locks, "other", soon(), {}), std::vector(4, false));
+  ASSERT_EQ(*markers.are_marked(all, soon(), {}), std::vector(3, true));
+  EXPECT_TRUE(markers.clear_markers({all[0], {claim_of("z").lock, "c"}, all[1]}, soon()));
+  EXPECT_EQ(*markers.are_marked(all, soon(), {}), std::vector({false, false, true}));
 }
 
 TEST_P(FullClaimConformance, AMarkerExpires) {

@@ -19,7 +19,9 @@ std::vector<LockName> locks_of_items(const Batch& batch, const Items& items) {
 Result<std::vector<bool>> are_marked(const Batch& batch, const Context& context,
                                      const std::vector<LockName>& locks, Interrupt interrupt) {
   KLOCK_TRY(markers, context.store->markers());
-  return markers->are_marked(locks, batch.once_key, context.deadline(), interrupt);
+  std::vector<MarkerName> names;
+  for (const LockName& lock : locks) names.push_back({lock, batch.once_key});
+  return markers->are_marked(names, context.deadline(), interrupt);
 }
 
 // A user may have the right to take locks, and so to read marks, but not to inspect locks.

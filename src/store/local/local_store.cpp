@@ -78,10 +78,9 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
   }
-  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key, Instant,
-                                       Interrupt) override {
+  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
     std::vector<bool> marked;
-    for (const LockName& lock : locks) {
+    for (const auto& [lock, key] : markers) {
       KLOCK_TRY(marker, markers_.find(lock.key, key));
       marked.push_back(marker.has_value());
     }
@@ -89,6 +88,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
+  }
+  Status clear_markers(const std::vector<MarkerName>& markers, Instant) override {
+    for (const auto& [lock, key] : markers) KLOCK_CHECK(markers_.clear(lock.key, key));
+    return {};
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,
                                    Interrupt) override {

@@ -80,9 +80,9 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
                                        Instant deadline) override {
     return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
   }
-  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
-                                       Instant deadline, Interrupt interrupt) override {
-    return done(find_markers(database(), locks, key, {deadline, interrupt}));
+  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
+                                       Interrupt interrupt) override {
+    return done(find_markers(database(), markers, {deadline, interrupt}));
   }
   Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override {
     const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim); };
@@ -92,6 +92,9 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
     return done(delete_marker(database(), lock.key, key, {deadline}));
+  }
+  Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override {
+    return done(delete_markers(database(), markers, {deadline}));
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override {

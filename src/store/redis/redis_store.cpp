@@ -59,10 +59,11 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
-  Result<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& key,
-                                       Instant deadline, Interrupt interrupt) override;
+  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
+                                       Interrupt interrupt) override;
   Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
+  Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override;
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
@@ -180,9 +181,19 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
   return parse_marker(key, stored.text, left.integer);
 }
 
-Result<std::vector<bool>> Store::are_marked(const std::vector<LockName>& locks, const std::string& key,
-                                            Instant deadline, Interrupt interrupt) {
-  return plain(new_reader().are_marked(locks, key, deadline, interrupt));
+// Both a user who may only lock and a user who may only look have the right to GET. Unlike PTTL and EXISTS,
+// GET counts as a use of the key, so a server that evicts keys prefers others.
+Result<std::vector<bool>> Store::are_marked(const std::vector<MarkerName>& markers, Instant deadline,
+                                            Interrupt interrupt) {
+  KLOCK_TRY(replies, plain(new_reader().send_for_markers("GET", markers, deadline, interrupt)));
+  std::vector<bool> marked;
+  for (const Reply& reply : replies) marked.push_back(reply.type != Reply::Type::nil);
+  return marked;
+}
+
+Status Store::clear_markers(const std::vector<MarkerName>& markers, Instant deadline) {
+  KLOCK_CHECK(plain(new_reader().send_for_markers("DEL", markers, deadline, {})));
+  return {};
 }
 
 Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {

@@ -197,3 +197,12 @@ def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
 def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
     done = shells.run(on_local, line)
     assert (done.status, done.out) == (status, "") and cause in done.err and on_local.run("log").out == ""
+
+
+def test_redis_counts_the_reading_of_a_mark_as_a_use(on_redis, redis):
+    client = redis.client()
+    assert each.run(on_redis, "a", "true").status == 0
+    (key,) = client.keys("*:once:done")
+    client.restore(key, 3_600_000, client.execute_command("DUMP", key, NEVER_DECODE=[]), replace=True, idletime=1000)
+    assert client.object("idletime", key) >= 1000
+    assert each.run(on_redis, "a", "false").status == 0 and client.object("idletime", key) < 1000

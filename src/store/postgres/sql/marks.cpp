@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/sql/marks.hpp"
 
-#include "lease/facets.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "util/text/percent.hpp"
 
@@ -22,20 +21,32 @@ std::string from_hex(const Rows& rows) {
   return percent_decode(escaped).value_or("");
 }
 
-}  // namespace
+// A table of `markers`, with the columns lock, key and place, which counts from 1.
+std::string asked_markers(Values& values, const std::vector<MarkerName>& markers) {
+  std::vector<std::string> locks;
+  std::vector<std::string> keys;
+  for (const MarkerName& marker : markers) {
+    locks.push_back(stored_key(marker.lock.key));
+    keys.push_back(stored_key(marker.key));
+  }
+  const std::string first = values.array(locks);
+  return "unnest(" + first + ", " + values.array(keys) + ") WITH ORDINALITY AS asked (lock, key, place)";
+}
 
 // The subquery makes the server use the index, even if it last analysed the table when that was empty.
-Result<std::vector<bool>> find_markers(Database& database, const std::vector<LockName>& locks,
-                                       const std::string& key, Limits limits) {
-  std::vector<std::string> keys;
-  for (const LockName& lock : locks) keys.push_back(stored_key(lock.key));
+std::string of_asked_marker(const std::string& column) {
+  return "(SELECT " + column + " FROM klock.marks WHERE marks.lock = asked.lock AND marks.key = asked.key)";
+}
+
+}  // namespace
+
+Result<std::vector<bool>> find_markers(Database& database, const std::vector<MarkerName>& markers,
+                                       Limits limits) {
   Values values;
-  std::string sql =
-      "SELECT place FROM unnest(" + values.array(keys) + ") WITH ORDINALITY AS asked (lock, place)";
-  sql += " WHERE (SELECT expires_us FROM klock.marks WHERE marks.lock = asked.lock AND key = " +
-         values(stored_key(key)) + ") > " + now_us_subquery();
+  const std::string sql = "SELECT place FROM " + asked_markers(values, markers) + " WHERE " +
+                          of_asked_marker("expires_us") + " > " + now_us_subquery();
   KLOCK_TRY(found, database.read(values.in(sql), limits));
-  std::vector<bool> marked(locks.size());
+  std::vector<bool> marked(markers.size());
   for (const Row& row : found.rows) marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = true;
   return marked;
 }
@@ -49,6 +60,14 @@ Result<bool> delete_marker(Database& database, const std::string& lock_key, cons
   if (found.rows.empty()) return false;
   KLOCK_CHECK(database.write({"DELETE " + marker, values}, Commit::durable, limits));
   return true;
+}
+
+Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits) {
+  Values values;
+  const std::string sql = "DELETE FROM klock.marks WHERE ctid = ANY (ARRAY(SELECT " +
+                          of_asked_marker("ctid") + " FROM " + asked_markers(values, markers) + "))";
+  KLOCK_CHECK(database.write(values.in(sql), Commit::durable, limits));
+  return {};
 }
 
 Result<std::string> raise_newest_text(Database& database, const std::string& lock_key,

@@ -151,10 +151,12 @@ Finding judge_eviction(const ServerFacts& facts) {
   if (most_memory(facts) == 0)
     return {Severity::warning, "eviction",
             *policy +
-                ": harmless only while maxmemory is 0; otherwise held locks are evicted when memory is full",
+                ": harmless only while maxmemory is 0; otherwise held locks and marks are evicted when "
+                "memory is full",
             remedy};
-  std::string what =
-      *policy + ": when memory is full, held locks are evicted and a second client can take them";
+  std::string what = *policy +
+                     ": when memory is full, held locks are evicted and a second client can take them; marks "
+                     "are evicted too, and their work runs again";
   if (const Number evicted = facts.info_number("evicted_keys"); evicted && *evicted > 0)
     what += " (" + with_unit(*evicted, "key") + " evicted so far)";
   return {Severity::danger, "eviction", what, remedy};
@@ -174,7 +176,7 @@ Finding judge_memory(const ServerFacts& facts) {
   // snapshot may need as much memory again as the data.
   const std::int64_t wanted_mib = (*used >> 20) * 3 / 2 + 2;
   const bool fits = *most > 0 && wanted_mib <= (system.value_or(0) >> 20) / 2;
-  return {Severity::warning, "memory", what + ": a full server refuses new locks",
+  return {Severity::warning, "memory", what + ": a full server refuses new locks and marks",
           fits ? "if its host or container has the memory, " +
                      change_config(facts, {{"maxmemory", std::to_string(wanted_mib) + "mb"}})
                : "give its host more memory, or have its clients store less"};

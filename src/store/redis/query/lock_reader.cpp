@@ -98,8 +98,8 @@ constexpr std::int64_t k_most_bytes = 262'144;
 // The reading of one lock. The first round of commands reads its keys. The second round asks for details:
 // which waiters are connected, and the type and size of a key that is not a string.
 struct LockReader::Reading {
-  Reading(LockName lock, std::string_view prefix, QueueDetail wanted)
-      : keys(lock.key, prefix), detail(wanted) {
+  Reading(std::size_t place, LockName lock, std::string_view prefix, QueueDetail wanted)
+      : position(place), keys(lock.key, prefix), detail(wanted) {
     state.lock = std::move(lock);
   }
 
@@ -110,13 +110,13 @@ struct LockReader::Reading {
   const Reply* take_details(const Reply* answers);
   Io<void> read_other_type(Client& client, Instant deadline, Interrupt interrupt);
 
+  const std::size_t position;  // among the locks that were asked for
   const LockKeys keys;
   const QueueDetail detail;
   const std::string last_place = detail == QueueDetail::brief ? std::to_string(k_brief_queue - 1) : "-1";
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
-  bool is_marked = false;
   bool other_type = false;  // the key is not a string
   std::string type;         // the key's type, if it is not a string
   std::int64_t size = -1;   // how many items the key has, if it is not a string; -1: unknown
@@ -385,7 +385,7 @@ Io<std::vector<LockReader::Reading>> LockReader::read_locks(const std::vector<Lo
                                                             Instant deadline, Interrupt interrupt) {
   std::vector<Reading> readings;
   readings.reserve(locks.size());
-  for (const LockName& lock : locks) readings.emplace_back(lock, prefix_, detail);
+  for (const LockName& lock : locks) readings.emplace_back(readings.size(), lock, prefix_, detail);
   std::vector<Reading*> all;
   for (Reading& reading : readings) all.push_back(&reading);
   const Io<void> outcome = read_all(all, read_batch, deadline, interrupt);
@@ -394,31 +394,32 @@ Io<std::vector<LockReader::Reading>> LockReader::read_locks(const std::vector<Lo
   return readings;
 }
 
-// Both a user who may only lock and a user who may only look have the right to PTTL.
-Io<std::vector<bool>> LockReader::are_marked(const std::vector<LockName>& locks, const std::string& once_key,
-                                             Instant deadline, Interrupt interrupt) {
+Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
+                                                    const std::vector<MarkerName>& markers, Instant deadline,
+                                                    Interrupt interrupt) {
+  std::vector<Reply> replies(markers.size());
   const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) -> Io<void> {
+    const auto key_of = [&](const Reading* one) { return one->keys.once_key(markers[one->position].key); };
     Pipeline out;
-    for (const Reading* reading : batch) out.add({"PTTL", reading->keys.once_key(once_key)});
+    for (const Reading* reading : batch) out.add({command, key_of(reading)});
     KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
     for (std::size_t i = 0; i < batch.size(); ++i) {
       // A single command follows an ASK, and turns any other error into a fault.
       if (answers[i].is_error()) {
-        const std::string key = batch[i]->keys.once_key(once_key);
-        KLOCK_TRY(answer, Client(topology_, key).command({"PTTL", key}, deadline, interrupt));
+        const std::string key = key_of(batch[i]);
+        KLOCK_TRY(answer, Client(topology_, key).command({command, key}, deadline, interrupt));
         answers[i] = std::move(answer);
       }
-      batch[i]->is_marked = answers[i].integer != k_no_key;
+      replies[batch[i]->position] = std::move(answers[i]);
     }
     return {};
   };
+  std::vector<LockName> locks;
+  for (const MarkerName& marker : markers) locks.push_back(marker.lock);
   KLOCK_TRY(readings, read_locks(locks, QueueDetail::brief, read_batch, deadline, interrupt));
-  std::vector<bool> marked;
-  for (const Reading& reading : readings) {
+  for (const Reading& reading : readings)
     if (reading.fault) return Unexpected<Fault>(*reading.fault);
-    marked.push_back(reading.is_marked);
-  }
-  return marked;
+  return replies;
 }
 
 Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Reads the state of locks, that is their holders, waiters and markers, without changing anything.
+// Reads the state of many locks at once: their holders, waiters and markers.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -30,9 +30,10 @@ class LockReader {
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
                                       Interrupt interrupt, QueueDetail detail = QueueDetail::full);
 
-  // See MarkerStore::are_marked().
-  Io<std::vector<bool>> are_marked(const std::vector<LockName>& locks, const std::string& once_key,
-                                   Instant deadline, Interrupt interrupt);
+  // Sends `command` with the key of each marker, and returns the replies in the same order. An error reply
+  // becomes a fault. The command must be safe to repeat.
+  Io<std::vector<Reply>> send_for_markers(std::string_view command, const std::vector<MarkerName>& markers,
+                                          Instant deadline, Interrupt interrupt);
 
  private:
   struct Reading;

@@ -3,6 +3,7 @@
 #include "app/each/dispatcher.hpp"
 #include "app/run/run.hpp"
 #include "commands/commands.hpp"
+#include "config/values/duration.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/threads/shared_memory.hpp"
@@ -12,8 +13,6 @@
 
 namespace klock {
 namespace {
-
-constexpr Duration k_item_marker_life = std::chrono::days(3653);
 
 // What the options say about the command is for the items, each of which has a guard of its own.
 void plan_call(Plan& plan) {
@@ -80,7 +79,7 @@ int each(const EachRequest& request) {
   auto context = open_context(request.flags, "each");
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
-  if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_item_marker_life;
+  if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_longest_marker_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
   const auto end = perform_call(request, *context);

@@ -39,7 +39,7 @@ std::optional<T> from_text(const Option& row, std::string_view text) {
   if constexpr (std::is_same_v<T, std::string>) {
     return row.value.absolute ? absolute_path(text) : std::string(text);
   } else if constexpr (std::is_same_v<T, Duration>) {
-    return parse_duration(text);
+    return parse_duration(text, row.value.longest);
   } else if constexpr (std::is_same_v<T, bool>) {
     return text == "1" || text == "0" ? std::optional(text == "1") : std::nullopt;
   } else if constexpr (std::is_integral_v<T>) {

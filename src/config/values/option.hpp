@@ -4,6 +4,7 @@
 // no work at startup.
 #pragma once
 
+#include "config/values/duration.hpp"
 #include "config/values/short_list.hpp"
 
 #include <string>
@@ -42,6 +43,7 @@ struct ValueForm {
   // What a valid value is, for the error "'x' is not EXPECTED". If it is empty, the error lists the choices.
   std::string_view expected = {};
   bool absolute = false;  // make the path absolute, because a keeper changes its working directory
+  Duration longest = k_longest_duration;  // for a setting that is a duration
 
   std::string placeholder() const;                   // returns `name`, or the choices if `name` is empty
   std::string refusal(std::string_view text) const;  // the error text, such as "'x' is not a duration"

@@ -118,6 +118,14 @@ def test_marks_last_ten_years_and_those_of_a_round_thirty_days(anywhere):
 
 
 @everywhere
+def test_the_marks_of_a_round_and_of_a_run_can_last_ten_years_and_no_longer(anywhere):
+    assert each.run(anywhere, "a", "--once", "v2", "--once-ttl", "10y", "true").status == 0
+    assert [anywhere.run("run", "--once", "v2", "--once-ttl", life, "n:b", "true").status for life in ("3654d", "3653d")] == [64, 0]
+    assert [days_of_mark(anywhere, item, "v2") for item in "ab"] == [3650, 3653]
+    assert anywhere.run("run", "--max-hold", "366d", "n", "true").status == 64
+
+
+@everywhere
 def test_a_dry_run_lists_each_item_in_order_and_changes_nothing(anywhere):
     assert each.run(anywhere, ["a b"], "--dry-run").out == "pending\ta b\n" and not jobs(anywhere)
     assert each.run(anywhere, [999, 1000], "true").status == 0

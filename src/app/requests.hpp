@@ -48,6 +48,10 @@ struct EachRequest : RunRequest {
   std::optional<std::string> round;  // --once: the key of the items' markers
   std::size_t parallel = 1;          // -P
   bool null = false;                 // -0
+  bool changed = false;
+  bool clear = false;  // never together with `dry_run`
+  std::optional<std::size_t> max_failures = {};
+  bool has_letter_n = false;  // --nonblock was typed as -n
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
 
+#include "app/each/file_state.hpp"
 #include "cli/completion.hpp"
 #include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"
@@ -36,6 +37,16 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
   return {};
 }
 
+Status add_round(const ParsedWords& words, EachRequest& request) {
+  request.changed = is_given(words, "changed");
+  request.round = value_of(words, "once");
+  if (!request.round) return {};
+  KLOCK_CHECK(check_once_key(*request.round));
+  if (!request.changed || normal_word(*request.round).size() <= k_longest_round_with_version) return {};
+  return usage_error("the --once key leaves no room for a file's version: with --changed it has at most " +
+                     std::to_string(k_longest_round_with_version) + " bytes");
+}
+
 Status add_latest(const ParsedWords& words, RunRequest& request) {
   request.replace = is_given(words, "replace");
   request.latest = request.replace || is_given(words, "latest");
@@ -51,6 +62,9 @@ Status check_command(const std::string& subcommand, const RunRequest& request) {
                        "' was taken as the lock's name, and no command follows it; write 'klock " +
                        subcommand + " NAME COMMAND'");
   if (!request.shell_command || request.command.empty()) return {};
+  if (subcommand == "each")
+    return usage_error(
+        R"(-c takes the whole shell command as one word: quote it, and write "$KLOCK_ITEM" for the item)");
   std::string all = *request.shell_command;
   for (const std::string& word : request.command) all += " " + word;
   return usage_error("-c takes the whole shell command as one word: klock " + subcommand + " " +
@@ -140,16 +154,24 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   KLOCK_TRY(request, request_for_a_lock<EachRequest>(words));
   request.mode = Mode::shared;
   request.null = is_given(words, "null");
-  request.round = value_of(words, "once");
-  if (request.round) KLOCK_CHECK(check_once_key(*request.round));
+  request.has_letter_n = is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter;
+  KLOCK_CHECK(add_round(words, request));
+  if (const auto most = value_of(words, "max-failures")) {
+    request.max_failures = to_number<std::size_t>(*most).value_or(0);
+    if (request.max_failures == 0U)
+      return usage_error("--max-failures: '" + *most + "' is not a number above 0");
+  }
   const std::string parallel = value_of(words, "max-procs").value_or("1");
   request.parallel = to_number<std::size_t>(parallel).value_or(0);
   if (request.parallel == 0 || request.parallel > k_most_parallel)
     return usage_error("-P: '" + parallel + "' is not a number from 1 to " + std::to_string(k_most_parallel));
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
-  if (!request.dry_run || !words.command.empty() || value_of(words, {}, 'c'))
-    KLOCK_CHECK(add_job(words, request));
+  request.clear = is_given(words, "clear") && !request.dry_run;
+  const bool has_command = !words.command.empty() || value_of(words, {}, 'c');
+  if (request.clear && has_command)
+    return usage_error("--clear runs nothing: leave out the command, and give it in the next call");
+  if (has_command || !(request.dry_run || request.clear)) KLOCK_CHECK(add_job(words, request));
   return request;
 }
 

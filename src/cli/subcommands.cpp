@@ -63,9 +63,10 @@ NAME and store share the work, and a later call does only what is left.
 
 Exit status:
   0         every item is done, by whichever host
+  1         --clear has found no mark
   64, 65    usage, bad list
   69        store unreachable
-  75        items are left: busy, or the job is paused (-E changes it)
+  75        items are left: busy, paused, changed or missing (-E changes it)
   76        a holder is overdue (--overdue)
   77, 78    store refused us, configuration wrong
   79        the hold of NAME was lost or forced
@@ -297,10 +298,11 @@ constexpr Syntax k_subcommands[] = {
     {.command = "each",
      .usage = "[OPTIONS] NAME [--] COMMAND [ARG...]\n"
               "       klock each [OPTIONS] NAME -c 'SHELL COMMAND'\n"
-              "       klock each [OPTIONS] --dry-run NAME",
+              "       klock each [OPTIONS] --dry-run|--clear NAME",
      .summary = "do each item of a list once, on any host",
      .examples = "  find in -name '*.csv' | klock each -P 4 import -- ./load.sh {}\n"
-                 "  find in -name '*.csv' | klock each --dry-run import\n",
+                 "  find in -name '*.csv' | klock each --dry-run import\n"
+                 "  grep ^2026-03 days | klock each --clear backfill\n",
      .notes = k_each_notes,
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},

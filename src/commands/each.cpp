@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 // `klock each`: a shared run of NAME whose command is the dispatcher of the items (app/each).
 #include "app/each/dispatcher.hpp"
+#include "app/each/line_warnings.hpp"
+#include "app/each/progress_line.hpp"
+#include "app/each/whole_list.hpp"
 #include "app/run/run.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
@@ -24,7 +27,7 @@ void plan_call(Plan& plan) {
 }
 
 Status call_steps(Run& run, Batch& batch) {
-  KLOCK_TRY(failures, map_shared<FailureLines>());
+  KLOCK_TRY(report, map_shared<CallReport>());
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start) return {};
   batch.output_fd = run.output.fd();
@@ -33,13 +36,13 @@ Status call_steps(Run& run, Batch& batch) {
   prctl(PR_GET_NAME, process_name.data());
   run.plan.job.function = [&] {
     prctl(PR_SET_NAME, process_name.data());
-    return dispatch_items(batch, run.context(), run.signals, *failures);
+    return dispatch_items(batch, run.context(), run.signals, *report);
   };
 
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
   KLOCK_TRY(work, supervise_work(run));
-  if (run.request.output) work.output = failures->text.data();
+  work.output = report->stored_text(run.request.name);
 
   // A call that leaves items to others has no result.
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0);
@@ -48,6 +51,9 @@ Status call_steps(Run& run, Batch& batch) {
   report_work(run, work);
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
+  if (const std::string summary = report->summary();
+      !summary.empty() && speaks_to_terminal(run.context().say))
+    run.context().say.tell(about(run.request.name, summary, {}, {}));
   return {};
 }
 
@@ -66,6 +72,8 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     KLOCK_CHECK(print_item_states(batch, context));
     return ExitResult{k_exit_ok};
   }
+  if (request.clear)
+    return clear_items(batch, context).transform([](int status) { return ExitResult{status}; });
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
   const RunOutcome outcome =
@@ -82,6 +90,9 @@ int each(const EachRequest& request) {
   if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_longest_marker_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
+  if (speaks_to_terminal(context->say))
+    for (const auto& [what, hint] : warnings_about_line(request))
+      context->say.tell(about(request.name, what, {}, hint));
   const auto end = perform_call(request, *context);
   if (!end) return context->fail(request.name, end.error());
   context->settings_list.show();

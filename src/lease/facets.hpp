@@ -35,6 +35,8 @@ class MarkerStore {
   // Whether each of `markers` exists, in their order. A server gets one request for all.
   virtual Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
                                                Interrupt interrupt) = 0;
+  // Checks that a marker can be written, where a hold does not prove that. Errors: refused, system.
+  virtual Status prepare_markers() { return {}; }
   // Writes the marker of Claim::once without a hold, unless it exists. Only a store with leases needs this.
   virtual Status add_marker(const Claim& /*claim*/, Instant /*deadline*/, Interrupt /*interrupt*/) {
     return failure(ErrorKind::internal, "this store writes a mark only with the release");

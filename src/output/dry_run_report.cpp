@@ -101,10 +101,17 @@ std::string dry_run_json(const DryRunReport& report) {
                    {"reason", null_unless(!report.forecast.reason.empty(), report.forecast.reason)}});
 }
 
-std::string item_json(std::string_view item, const std::string& name, const char* state) {
-  std::string line = as_line({{"item", item}, {"name", name}, {"state", state}});
+std::string item_json(std::string_view item, const std::string& name, const char* state,
+                      const std::optional<std::string>& once) {
+  Json object{{"item", item}, {"name", name}, {"state", state}};
+  if (once) object["once"] = text_or_null(*once);
+  std::string line = as_line(object);
   line.pop_back();
   return line;
+}
+
+std::string cleared_json(std::size_t cleared, std::size_t items) {
+  return indented({{"cleared", cleared}, {"items", items}});
 }
 
 }  // namespace klock

@@ -48,7 +48,10 @@ struct DryRunReport {
 std::string dry_run_text(const DryRunReport& report);
 std::string dry_run_json(const DryRunReport& report);
 
-// For `klock each`: one element of the array, without a newline.
-std::string item_json(std::string_view item, const std::string& name, const char* state);
+// For `klock each`: one element of the array, without a newline. An empty `once` becomes null.
+std::string item_json(std::string_view item, const std::string& name, const char* state,
+                      const std::optional<std::string>& once);
+// For `klock each --clear`.
+std::string cleared_json(std::size_t cleared, std::size_t items);
 
 }  // namespace klock

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "app/context.hpp"
+#include "app/each/file_state.hpp"
 #include "app/each/item_name.hpp"
 #include "app/each/schedule.hpp"
 #include "app/requests.hpp"
@@ -10,11 +11,24 @@
 namespace klock {
 
 struct Batch {
+  // With --changed, looks at the file of each item, which blocks for as long as the file system does.
+  Batch(const EachRequest& line, ItemNames item_names, Items list);
+
+  // Precondition of these functions: `item` is an element of `items`, and not a copy of its text.
+  std::size_t position_of(std::string_view item) const;
+  // The item's file as it was at the start; nullptr without --changed.
+  const FileState* file_of(std::string_view item) const;
+  // The key of the item's mark. With --changed, only an item that is a regular file has a key.
+  std::optional<std::string> key_of(std::string_view item) const;
+
   const EachRequest& request;
   const ItemNames names;
   const Items items;
-  const std::string once_key = normal_word(request.round.value_or("done"));
   int output_fd = -1;  // of --output
+
+ private:
+  const std::string key_;  // the version of a file follows
+  std::vector<FileState> files_;
 };
 
 // A process of a batch closes a connection that it has not used for this long.
@@ -28,13 +42,13 @@ struct Inspection {
 };
 
 // These functions only read, and each request may take --store-timeout. `items` are at most
-// k_items_per_request. Errors: the store's.
+// k_items_per_request. An item without a key is always pending. Errors: the store's.
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt);
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt);
 
-// --dry-run. Prints nothing unless it has read the states of all items. Errors: the store's, system.
-Status print_item_states(const Batch& batch, const Context& context);
+// Removes the marks of `items`, and returns how many there were. Otherwise like read_marks().
+Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);
 
 }  // namespace klock

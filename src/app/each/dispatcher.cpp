@@ -5,10 +5,10 @@
 #include "app/each/progress_line.hpp"
 #include "app/each/workers.hpp"
 #include "app/wait/waiting.hpp"
-#include "lease/jobs/job_line.hpp"
 #include "supervise/job.hpp"
 #include "util/command_line.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/join.hpp"
 
 namespace klock {
 namespace {
@@ -16,20 +16,10 @@ namespace {
 // After so many inspections that only find others at work, a call keeps to the budget of a waiter.
 constexpr int k_eager_inspections = 8;
 
-// Drops whole lines until the record of the job has room for the rest.
-void add_failure_line(FailureLines& failures, const std::string& line) {
-  std::string lines = failures.text.data();
-  lines += (lines.empty() ? "" : "\n") + line;
-  while (end_of_output(lines).size() < lines.size() && lines.size() > line.size())
-    lines.erase(0, lines.find('\n') + 1);
-  failures = {};
-  lines.copy(failures.text.data(), failures.text.size() - 1);
-}
-
 class Dispatcher {
  public:
-  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, FailureLines& failures)
-      : batch_(batch), context_(reopen_context(context)), signals_(signals), failures_(failures) {}
+  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, CallReport& report)
+      : batch_(batch), context_(reopen_context(context)), signals_(signals), report_(report) {}
 
   ExitResult run() {
     follow_schedule();
@@ -38,7 +28,7 @@ class Dispatcher {
       schedule_.recount();
       follow_schedule();
     }
-    progress_.finish(schedule_.counts());
+    ProgressLine::erase(context_.say, batch_.request);
     return conclude();
   }
 
@@ -48,6 +38,7 @@ class Dispatcher {
   void follow_schedule() {
     for (;;) {
       take_signals();
+      if (schedule_.has_read_marks()) report_.set_counts(schedule_.counts());
       const Step step = schedule_.next_step(BootClock::now());
       if (step.kind == Step::Kind::finish) return;
       // A step that a signal has interrupted comes again, unless the signal ends the call.
@@ -63,14 +54,27 @@ class Dispatcher {
     } else if (step.kind == Step::Kind::inspect) {
       return inspect();
     } else if (step.kind == Step::Kind::start) {
-      // A new worker has missed the signals from before its fork, so it gets its item only in the next step.
-      if (!workers_.has_idle()) return workers_.add();
-      workers_.start(schedule_.start());
+      return start();
     } else if (step.kind == Step::Kind::next_pass) {
       schedule_.next_pass(BootClock::now());
     } else {
       wait(step.until);
     }
+    return {};
+  }
+
+  Status start() {
+    if (!can_mark_) {
+      KLOCK_TRY(markers, context_.store->markers());
+      KLOCK_CHECK(markers->prepare_markers());
+      can_mark_ = true;
+    }
+    // A new worker has missed the signals from before its fork, so it gets its item only in the next step.
+    if (!workers_.has_idle()) return workers_.add();
+    const std::string_view item = schedule_.start();
+    // The first line of progress must come before anything that the command writes.
+    progress_.update(schedule_.counts());
+    workers_.start(item);
     return {};
   }
 
@@ -137,7 +141,11 @@ class Dispatcher {
       on_error(*result.error);
     else if (result.end != ItemEnd::untried)
       on_store_works();
-    if (!result.message.empty()) add_failure_line(failures_, "klock: " + result.message);
+    if (result.end == ItemEnd::failed)
+      report_.add_failure(batch_.request.name, context_.store->describe(), item, result.cause);
+    if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
+        (!first_changed_ || is_earlier_item(item, first_changed_->first)))
+      first_changed_ = {item, result.end};
   }
 
   void on_error(const Error& error) {
@@ -163,8 +171,29 @@ class Dispatcher {
   }
 
   void tell(const std::string& what, const std::string& hint) const {
-    ProgressLine::erase(context_.say);
+    ProgressLine::erase(context_.say, batch_.request);
     context_.tell(batch_.request.name, what, hint);
+  }
+
+  void tell_of_left_items(std::size_t left) const {
+    std::vector<std::string> causes;
+    std::string hint = "--dry-run shows which";
+    if (first_changed_) {
+      const auto& [item, end] = *first_changed_;
+      causes.push_back(quoted_item(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
+      hint = "list the files anew, and start klock each again";
+    }
+    if (pause_) {
+      causes.push_back(describe_pause(*pause_));
+      hint = "after 'klock resume', start klock each again";
+    }
+    if (schedule_.has_most_failures()) {
+      causes.push_back("--max-failures " + std::to_string(*batch_.request.max_failures) + " is reached");
+      hint = "mend what has failed, and start klock each again";
+    }
+    tell(std::to_string(left) + (left == 1 ? " item is left: " : " items are left: ") +
+             (causes.empty() ? "busy or paused" : join(causes, ", and ")),
+         hint);
   }
 
   ExitResult conclude() const {
@@ -172,10 +201,8 @@ class Dispatcher {
     if (error_) return {context_.fail(batch_.request.name, *error_)};
     const ItemCounts counts = schedule_.counts();
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
-    if (counts.left > 0 && (settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose()))
-      tell(std::to_string(counts.left) + (counts.left == 1 ? " item is left: " : " items are left: ") +
-               (pause_ ? describe_pause(*pause_) : "busy or paused"),
-           pause_ ? "after 'klock resume', start klock each again" : "--dry-run shows which");
+    const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose();
+    if ((counts.left > 0 && tells) || schedule_.has_most_failures()) tell_of_left_items(counts.left);
     return {counts.failed > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
   }
 
@@ -183,18 +210,21 @@ class Dispatcher {
   const Context context_;
   const Settings& settings_ = context_.settings;
   SignalReader& signals_;
-  FailureLines& failures_;
+  CallReport& report_;
   const Interrupt interrupt_{signals_.fd()};
   const std::vector<Token> callers_ = ancestor_tokens();
-  Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value};
+  Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value,
+                     batch_.request.max_failures};
   Workers workers_{batch_, context_, signals_};
-  ProgressLine progress_{context_.say, batch_.request.name};
+  ProgressLine progress_{context_.say, batch_.request};
 
   std::optional<KeptConnection> connection_;
   Instant idle_at_{};
   int idle_inspections_ = 0;
   std::optional<Instant> away_since_;
   Backoff outage_pauses_ = k_outage_pauses;
+  bool can_mark_ = false;
+  std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
 
   // Why the call ends early, in the order of precedence.
   int signal_ = 0;
@@ -206,11 +236,11 @@ class Dispatcher {
 }  // namespace
 
 int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
-                   FailureLines& failures) {
+                   CallReport& report) {
   set_command_line("klock-dispatcher");
   auto reader = signals.reopen();
   if (!reader) return report_failure(context.say, batch.request.name, {}, reader.error());
-  const ExitResult end = Dispatcher(batch, context, *reader, failures).run();
+  const ExitResult end = Dispatcher(batch, context, *reader, report).run();
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;
 }

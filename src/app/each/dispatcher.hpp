@@ -4,20 +4,14 @@
 #pragma once
 
 #include "app/each/batch.hpp"
+#include "app/each/call_report.hpp"
 #include "supervise/signals.hpp"
 
-#include <array>
-
 namespace klock {
-
-// The last lines about failed items, ending in NUL. The klock process reads them after the dispatcher's end.
-struct FailureLines {
-  std::array<char, 1024> text{};
-};
 
 // For JobOptions::function. Blocks until all workers have ended, and returns the status of klock-each(1),
 // with 75 in place of -E. After an ending signal the process may die of that signal instead.
 int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
-                   FailureLines& failures);
+                   CallReport& report);
 
 }  // namespace klock

@@ -69,7 +69,7 @@ Result<Items> split_list(std::string_view text, bool null) {
           ErrorKind::bad_input,
           (null ? "item " : "line ") + std::to_string(number) + " of the list is longer than 4,096 bytes",
           null ? "with -0, each item must end with NUL" : "each line is one item");
-    if (item.empty() || !seen.insert(item).second) continue;
+    if (item.find_first_not_of(null ? "" : " \t") == item.npos || !seen.insert(item).second) continue;
     if (items.size() == k_most_list_items)
       return failure(ErrorKind::bad_input, "the list has more than 1,000,000 items", k_split_hint);
     items.push_back(item);

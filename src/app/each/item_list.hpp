@@ -16,12 +16,17 @@ inline constexpr std::size_t k_largest_list = std::size_t{256} << 20;  // bytes
 
 using Items = std::vector<std::string_view>;
 
+// The items of a list are views into one text, so their addresses have the order of the list.
+inline bool is_earlier_item(std::string_view one, std::string_view other) {
+  return one.data() < other.data();
+}
+
 // Blocks until the end of `fd`, without a deadline. Errors: bad_input; usage for a terminal.
 Result<std::string> read_list(int fd);
 
 // The distinct, non-empty items of `text` in their order, as views into it. With `null` an item ends with
-// NUL. Otherwise it is a line, less a byte order mark before it and carriage returns after it. Pure. Errors:
-// bad_input.
+// NUL. Otherwise it is a line, less a byte order mark before it and carriage returns after it; a line of only
+// spaces and tabs is empty. Pure. Errors: bad_input.
 Result<Items> split_list(std::string_view text, bool null);
 
 }  // namespace klock

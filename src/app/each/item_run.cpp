@@ -26,7 +26,7 @@ RunRequest request_for_item(const Batch& batch, std::string_view item) {
   RunRequest request;
   request.flags = batch.request.flags;
   request.name = batch.names.lock_of(item).name;
-  request.once = batch.once_key;
+  request.once = batch.key_of(item);
   request.item = item;
   request.shell_command = batch.request.shell_command;
   if (!request.shell_command) request.command = command_with_item(batch.request.command, item);
@@ -47,46 +47,95 @@ Result<std::optional<ItemEnd>> try_item_lock(Run& run) {
   return run.outcome.report.outcome == Outcome::skipped ? ItemEnd::skipped : end;
 }
 
-// Words the failure as `klock run` would, but in one line.
-ItemResult report_item_end(const Batch& batch, Run& run, const JobOutcome& end) {
-  std::string why = describe_end(end);
-  std::string hint;
+// Words a failure as `klock run` would, but in one line. Returns nullopt if the command has succeeded.
+std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, const JobOutcome& end) {
+  std::string cause = describe_end(end);
   if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on.signal; signal != 0)
-    why = "the command was interrupted by SIG" + signal_name(signal);
+    cause = "the command was interrupted by SIG" + signal_name(signal);
   else if (end.stopped != StopCause::none)
-    why = "the command was stopped";
+    cause = "the command was stopped";
+  std::string why = cause;
+  std::string hint;
   run.outcome.decide(end, run.settings, run.plan.job.argv[0],
                      [&](const std::string& what, const std::string& advice) {
                        why = what;
                        hint = advice;
                      });
-  if (run.outcome.report.exit_status != 0 || end.stopped != StopCause::none)
-    return report_failed_item(batch, run.context(), *run.request.item, why, hint);
-  // The release has said why the mark is missing. Every further item might have to be repeated too.
-  const ErrorKind kind = run.context().store->capabilities().leases ? ErrorKind::unsafe : ErrorKind::system;
-  return {.end = ItemEnd::failed,
-          .error = Error{kind, "the mark of an item is not confirmed, so no further item was started"}};
+  if (run.outcome.report.exit_status == 0 && end.stopped == StopCause::none) return std::nullopt;
+  ItemResult result = report_failed_item(batch, run.context(), *run.request.item, why, hint);
+  // Only the words about a failed start, or about the command's own status, can name the program.
+  if (end.exec_error || run.outcome.report.outcome == Outcome::completed) result.cause = cause;
+  return result;
 }
 
-Result<ItemResult> item_steps(const Batch& batch, Run& run, int kept_fd,
+ItemResult report_missing_program(const Batch& batch, const Run& run, const Plan::Missing& missing) {
+  std::string hint = missing_program_hint(missing.program, Caller::each);
+  // A line of xargs has no name, so its program becomes the name, and its {} becomes the program.
+  if (!batch.request.shell_command && batch.request.command.front() == "{}")
+    hint = "'" + batch.request.name + "' is the batch's name, and the item is the program" +
+           (hint.empty() ? "" : "; ") + hint;
+  ItemResult result = report_failed_item(batch, run.context(), *run.request.item,
+                                         describe_failed_start(missing.program, missing.error), hint);
+  result.cause = describe_failed_start("the command", missing.error);
+  return result;
+}
+
+// For --changed: ends an item whose `file` is not the version that the call has found at its start.
+ItemResult end_for_file(const Batch& batch, const Context& context, std::string_view item,
+                        const FileState& file) {
+  if (file.is_missing()) return {ItemEnd::missing};
+  if (file.is_regular) return {ItemEnd::changed};
+  if (file.error != 0)
+    return report_failed_item(batch, context, item,
+                              system_failure("cannot examine the file", file.error).error.what, {});
+  return report_failed_item(batch, context, item, "it is not a regular file",
+                            "with --changed, list only files");
+}
+
+// Returns the state of the item's file if that differs from the state at the start of the call.
+std::optional<FileState> change_of_file(const Batch& batch, std::string_view item) {
+  const FileState* const listed = batch.file_of(item);
+  if (listed == nullptr) return std::nullopt;
+  const FileState current = current_file_state(item);
+  return current == *listed ? std::nullopt : std::optional(current);
+}
+
+// Runs the command under the item's lock, and releases the lock.
+Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
+  if (const auto change = change_of_file(batch, item)) {
+    run.job.reset();
+    run.locks->give_up("the file has changed or is missing");
+    return end_for_file(batch, run.context(), item, *change);
+  }
+  // If the command cannot be stopped, the call has warned of that for all items.
+  KLOCK_TRY(work, supervise_work(run, false));
+  // A command that ends gracefully after a signal may have done only a part of its item.
+  if (work.is_signalled && work.end.stopped == StopCause::none) work.end.stopped = StopCause::forced;
+  // A command may move or delete the file that it has loaded.
+  const auto change =
+      result_of(work.end) == RunResult::succeeded ? change_of_file(batch, item) : std::nullopt;
+  work.may_mark = !change || change->is_missing();
+  release_locks(run, work);
+  if (work.is_marked) return ItemResult{ItemEnd::done};
+  if (auto failed = report_item_failure(batch, run, work.end)) return *std::move(failed);
+  if (!work.may_mark) return end_for_file(batch, run.context(), item, *change);
+  // The release has said why the mark is missing. Every further item might have to be repeated too.
+  const ErrorKind kind = run.context().store->capabilities().leases ? ErrorKind::unsafe : ErrorKind::system;
+  return ItemResult{ItemEnd::failed, "its mark is not confirmed",
+                    Error{kind, "the mark of an item is not confirmed, so no further item was started"}};
+}
+
+Result<ItemResult> item_steps(const Batch& batch, Run& run, std::string_view item, int kept_fd,
                               const std::function<void()>& on_acquired) {
   std::optional<Plan::Missing> missing;
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
-  if (missing)
-    return report_failed_item(batch, run.context(), *run.request.item,
-                              describe_failed_start(missing->program, missing->error),
-                              missing_program_hint(missing->program));
+  if (missing) return report_missing_program(batch, run, *missing);
   run.plan.job.output_fd = batch.output_fd;
   run.plan.job.kept_fds = {kept_fd};
   KLOCK_TRY(refusal, try_item_lock(run));
   if (refusal) return ItemResult{*refusal};
   on_acquired();
-  // If the command cannot be stopped, the call has warned of that for all items.
-  KLOCK_TRY(work, supervise_work(run, false));
-  // A command that ends gracefully after a signal may have done only a part of its item.
-  if (work.is_signalled && work.end.stopped == StopCause::none) work.end.stopped = StopCause::forced;
-  release_locks(run, work);
-  return work.is_marked ? ItemResult{ItemEnd::done} : report_item_end(batch, run, work.end);
+  return work_on_item(batch, run, item);
 }
 
 }  // namespace
@@ -98,18 +147,21 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
   // A signal from before the start is not for this command. The dispatcher knows whether it ends the call.
   if (reader->take()) return {};
   const RunRequest request = request_for_item(batch, item);
+  if (!request.once) return end_for_file(batch, context, item, *batch.file_of(item));
   Run run{request, context.settings, *reader, FallbackPolicy(context)};
-  auto result = item_steps(batch, run, kept_fd, on_acquired);
+  auto result = item_steps(batch, run, item, kept_fd, on_acquired);
   return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};
+}
+
+std::string quoted_item(std::string_view item) {
+  return "'" + shortened(item, k_longest_item_shown) + "'";
 }
 
 ItemResult report_failed_item(const Batch& batch, const Context& context, std::string_view item,
                               const std::string& why, const std::string& hint) {
-  const std::string what = "'" + shortened(std::string(item), k_longest_item_shown) + "' has failed: " + why;
-  std::string message = about(batch.request.name, what, context.store->describe(), hint);
-  ProgressLine::erase(context.say);
-  context.say.tell(message);
-  return {ItemEnd::failed, std::move(message)};
+  ProgressLine::erase(context.say, batch.request);
+  context.tell(batch.request.name, quoted_item(item) + " has failed: " + why, hint);
+  return {ItemEnd::failed, why};
 }
 
 }  // namespace klock

@@ -9,7 +9,7 @@ namespace klock {
 
 struct ItemResult {
   ItemEnd end = ItemEnd::untried;
-  std::string message = {};         // about a failed item; it has been printed
+  std::string cause = {};           // of a failure, without a word of the command
   std::optional<Error> error = {};  // concerns the whole call, and has not been printed
 };
 
@@ -18,7 +18,10 @@ struct ItemResult {
 ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
                     std::string_view item, int kept_fd, const std::function<void()>& on_acquired);
 
-// Prints the one line about a failed item.
+// "'in/a.csv'", shortened if it is long.
+std::string quoted_item(std::string_view item);
+
+// Prints the one line about a failed item. `why` is also the ItemResult::cause.
 ItemResult report_failed_item(const Batch& batch, const Context& context, std::string_view item,
                               const std::string& why, const std::string& hint);
 

@@ -3,6 +3,7 @@
 
 #include "output/display_width.hpp"
 #include "output/human_time.hpp"
+#include "util/environment.hpp"
 #include "util/interrupt.hpp"
 
 #include <poll.h>
@@ -12,20 +13,25 @@ namespace klock {
 namespace {
 
 constexpr Duration k_redraw_interval = Milliseconds(500);
+constexpr Duration k_line_interval = std::chrono::seconds(5);
+constexpr char k_erase_line[] = "\r\033[K";
 
-bool shows_progress(const Messenger& say) {
-  return !say.quiet() && isatty(STDERR_FILENO) == 1;
+bool redraws_progress(const EachRequest& request) {
+  return request.output && variable_text("TERM") != "dumb";
 }
 
-void replace_line(const std::string& text) {
+void write_progress(const std::string& text) {
   const pid_t foreground = tcgetpgrp(STDERR_FILENO);
   if (foreground > 0 && foreground != getpgrp()) return;
   if (wait_ready(STDERR_FILENO, POLLOUT, {}, {}) != Ready::descriptor) return;
-  const std::string line = "\r\033[K" + text;
-  [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, line.data(), line.size());
+  [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, text.data(), text.size());
 }
 
 }  // namespace
+
+bool speaks_to_terminal(const Messenger& say) {
+  return !say.quiet() && isatty(STDERR_FILENO) == 1;
+}
 
 std::string progress_text(const ItemCounts& counts, const ItemCounts& first, Duration elapsed) {
   std::string text = std::to_string(counts.done) + " done, " + std::to_string(counts.running) + " running, " +
@@ -38,32 +44,35 @@ std::string progress_text(const ItemCounts& counts, const ItemCounts& first, Dur
   return text + ", about " + human_duration(std::chrono::ceil<std::chrono::seconds>(rest));
 }
 
-ProgressLine::ProgressLine(const Messenger& say, std::string name)
-    : name_(std::move(name)), due_(shows_progress(say) ? Instant() : k_never) {}
+ProgressLine::ProgressLine(const Messenger& say, const EachRequest& request)
+    : request_(request), due_(speaks_to_terminal(say) ? Instant() : k_never) {}
 
 Instant ProgressLine::update(const ItemCounts& counts) {
+  if (counts == shown_) return k_never;
   const Instant now = BootClock::now();
   if (now < due_) return due_;
   if (!first_) {
     first_ = counts;
     begun_ = now;
   }
-  const std::size_t width = terminal_size(STDERR_FILENO).width;
   const std::string text = progress_text(counts, *first_, now - begun_);
-  std::string line = "klock: " + about(name_, text, {}, {});
-  if (display_width(line) > width) line = text.substr(0, width);
-  // The commands write to the terminal themselves. After a full line, their output begins on the next one.
-  replace_line(line.append(width - display_width(line), ' '));
-  due_ = now + k_redraw_interval;
-  return due_;
+  std::string line = "klock: " + about(request_.name, text, {}, {});
+  if (redraws_progress(request_)) {
+    const std::size_t width = terminal_size(STDERR_FILENO).width;
+    if (display_width(line) > width) line = text.substr(0, width);
+    // After a full line, whatever else is written to the terminal begins on the next line.
+    write_progress(k_erase_line + line.append(width - display_width(line), ' '));
+    due_ = now + k_redraw_interval;
+  } else {
+    write_progress(line + '\n');
+    due_ = now + k_line_interval;
+  }
+  shown_ = counts;
+  return k_never;
 }
 
-void ProgressLine::finish(const ItemCounts& counts) const {
-  if (first_) replace_line("klock: " + about(name_, progress_text(counts, counts, {}), {}, {}) + '\n');
-}
-
-void ProgressLine::erase(const Messenger& say) {
-  if (shows_progress(say)) replace_line({});
+void ProgressLine::erase(const Messenger& say, const EachRequest& request) {
+  if (redraws_progress(request) && speaks_to_terminal(say)) write_progress(k_erase_line);
 }
 
 }  // namespace klock

@@ -3,31 +3,35 @@
 #pragma once
 
 #include "app/each/schedule.hpp"
+#include "app/requests.hpp"
 #include "output/message.hpp"
 
 namespace klock {
+
+// Whether standard error is a terminal, and -q is not given.
+bool speaks_to_terminal(const Messenger& say);
 
 // "120 done, 4 running, 1 failed, 75 left, about 30s". The estimate comes from the items that have ended in
 // the time `elapsed` since the counts were `first`. Pure.
 std::string progress_text(const ItemCounts& counts, const ItemCounts& first, Duration elapsed);
 
-// No call blocks: the line is left out while the terminal takes no output, or klock runs in the background.
+// The line is redrawn in place only if --output keeps the commands off the terminal, since redrawing would
+// erase a command's question. No call blocks: the line is left out while the terminal takes no output, or
+// klock runs in the background.
 class ProgressLine {
  public:
-  ProgressLine(const Messenger& say, std::string name);
+  ProgressLine(const Messenger& say, const EachRequest& request);
 
-  // Redraws the line if that is due. Returns when to call again.
+  // Shows `counts` if they have changed, and a new line is due. Returns when to call again at the latest.
   Instant update(const ItemCounts& counts);
-  // Leaves the last counts on the screen, if update() has been called.
-  void finish(const ItemCounts& counts) const;
-  // Makes room for a message. Any process of the call may use it.
-  static void erase(const Messenger& say);
+  // Makes room for a message, if the line is redrawn in place. Any process of the call may use it.
+  static void erase(const Messenger& say, const EachRequest& request);
 
  private:
-  const std::string name_;
+  const EachRequest& request_;
   Instant due_;
   Instant begun_{};
-  std::optional<ItemCounts> first_;
+  std::optional<ItemCounts> first_, shown_;
 };
 
 }  // namespace klock

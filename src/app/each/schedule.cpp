@@ -22,10 +22,12 @@ std::string_view take_first(std::deque<std::string_view>& items) {
 
 }  // namespace
 
-Schedule::Schedule(const Items& items, std::size_t parallel, std::optional<Duration> patience)
+Schedule::Schedule(const Items& items, std::size_t parallel, std::optional<Duration> patience,
+                   std::optional<std::size_t> most_failures)
     : total_(items.size()),
       parallel_(parallel),
       patience_(patience),
+      most_failures_(most_failures),
       unread_(items.begin(), items.end()),
       window_(k_least_window) {}
 
@@ -45,7 +47,7 @@ Schedule::Step Schedule::next_step(Instant now) const {
 }
 
 ItemCounts Schedule::counts() const {
-  return {done_, running_, failed_, total_ - done_ - running_ - failed_};
+  return {done_, running_, failed_, total_ - done_ - running_ - failed_, done_here_};
 }
 
 Items Schedule::items_to_read() const {
@@ -60,6 +62,7 @@ void Schedule::on_marks(const std::vector<bool>& marked) {
     else
       queue_.push_back(item);
   }
+  has_read_marks_ |= unread_.empty();
 }
 
 Items Schedule::items_to_inspect() const {
@@ -94,8 +97,7 @@ std::string_view Schedule::start() {
 }
 
 void Schedule::next_pass(Instant now) {
-  // The items are views into one text, so their addresses have the order of the list.
-  std::ranges::sort(passed_over_, {}, [](std::string_view item) { return item.data(); });
+  std::ranges::sort(passed_over_, is_earlier_item);
   queue_.assign(passed_over_.begin(), passed_over_.end());
   passed_over_.clear();
   is_first_pass_ = false;
@@ -105,11 +107,15 @@ void Schedule::next_pass(Instant now) {
 void Schedule::on_end(std::string_view item, ItemEnd end, Instant now) {
   --running_;
   if (end == ItemEnd::done || end == ItemEnd::skipped) ++done_;
+  if (end == ItemEnd::done) ++done_here_;
   if (end == ItemEnd::failed) ++failed_;
+  if (has_most_failures()) halt();
   if (end == ItemEnd::busy) passed_over_.push_back(item);
   if (end == ItemEnd::untried) queue_.push_front(item);
   // An attempt in vain costs a guard process, and tells of only one item.
-  if (is_shared_ || (end != ItemEnd::done && end != ItemEnd::failed)) pending_ = 0;
+  if (is_shared_ || end == ItemEnd::skipped || end == ItemEnd::busy || end == ItemEnd::paused ||
+      end == ItemEnd::untried)
+    pending_ = 0;
   note_end_of_own_items(now);
 }
 

@@ -17,14 +17,17 @@ inline constexpr std::size_t k_items_per_request = 1000;
 enum class ItemState { pending, running, paused, done };
 
 // How the turn of an item has ended. `skipped`: another call has done it. `untried`: a signal or an error
-// came before the command.
-enum class ItemEnd : char { done, failed, skipped, busy, paused, untried };
+// came before the command. `changed` and `missing` are about the file of --changed; the item is left.
+enum class ItemEnd : char { done, failed, skipped, busy, paused, untried, changed, missing };
 
 struct ItemCounts {
   std::size_t done = 0;     // by any call
   std::size_t running = 0;  // in this call
   std::size_t failed = 0;
   std::size_t left = 0;
+  std::size_t done_here = 0;  // the part of `done` that this call did
+
+  bool operator==(const ItemCounts&) const = default;
 };
 
 // The marks of all items are read first. The items without a mark then go through passes. A pass inspects a
@@ -36,12 +39,15 @@ class Schedule {
     Instant until = k_never;  // a wait also ends with any news from a worker
   };
 
-  // `patience` is the limit of the wait for others' items, from the end of our own; nullopt: none.
-  Schedule(const Items& items, std::size_t parallel, std::optional<Duration> patience);
+  // `patience` is the limit of the wait for others' items, from the end of our own; nullopt: none. The
+  // schedule halts once `most_failures` items have failed.
+  Schedule(const Items& items, std::size_t parallel, std::optional<Duration> patience,
+           std::optional<std::size_t> most_failures = {});
 
   Step next_step(Instant now) const;
   ItemCounts counts() const;
-  bool has_read_marks() const { return unread_.empty(); }
+  bool has_read_marks() const { return has_read_marks_; }  // of all items
+  bool has_most_failures() const { return most_failures_ && failed_ >= *most_failures_; }
   bool is_first_pass() const { return is_first_pass_; }
   bool waits_for_others() const { return !is_first_pass_ && running_ == 0; }
 
@@ -72,10 +78,11 @@ class Schedule {
   const std::size_t total_;
   const std::size_t parallel_;
   const std::optional<Duration> patience_;
+  const std::optional<std::size_t> most_failures_;
   std::deque<std::string_view> unread_;
   std::deque<std::string_view> queue_;  // the rest of this pass
   Items passed_over_;
-  std::size_t done_ = 0, failed_ = 0, running_ = 0;
+  std::size_t done_ = 0, done_here_ = 0, failed_ = 0, running_ = 0;
   std::size_t attempting_ = 0;  // so many of the running items are still asking for their locks
   std::size_t pending_ = 0;     // so many at the front of `queue_` were found pending
   Instant pending_until_{};     // after this time they are inspected again
@@ -84,6 +91,7 @@ class Schedule {
   Instant next_pass_{};
   Instant limit_ = k_never;
   Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
+  bool has_read_marks_ = total_ == 0;
   bool is_shared_ = false;
   bool is_first_pass_ = true;
   bool is_last_pass_ = false;

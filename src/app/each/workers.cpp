@@ -16,14 +16,14 @@
 namespace klock {
 namespace {
 
-// The dispatcher sends each item as one datagram. The worker answers with this one: perhaps without `end`,
-// when it has the lock, and then with an ItemResult.
+// The dispatcher sends the position of each item as one datagram. The worker answers with this one: perhaps
+// without `end`, when it has the lock, and then with an ItemResult.
 struct WorkerReport {
   using Text = std::array<char, 1024>;
 
   std::optional<ItemEnd> end = {};
   std::optional<ErrorKind> error = {};
-  Text message{}, what{}, hint{};
+  Text cause{}, what{}, hint{};
 };
 
 WorkerReport report_of(const ItemResult& result) {
@@ -31,7 +31,7 @@ WorkerReport report_of(const ItemResult& result) {
   const auto put = [](WorkerReport::Text& field, const std::string& text) {
     text.copy(field.data(), field.size() - 1);
   };
-  put(report.message, result.message);
+  put(report.cause, result.cause);
   if (!result.error) return report;
   report.error = result.error->kind;
   put(report.what, result.error->what);
@@ -40,7 +40,7 @@ WorkerReport report_of(const ItemResult& result) {
 }
 
 ItemResult result_in(const WorkerReport& report) {
-  ItemResult result{*report.end, report.message.data()};
+  ItemResult result{*report.end, report.cause.data()};
   if (report.error) result.error = Error{*report.error, report.what.data(), report.hint.data()};
   return result;
 }
@@ -50,14 +50,13 @@ void serve_items(const Batch& batch, Context context, const SignalReader& signal
   context.settings.message = {};  // it is about the call, and would be stored with every mark
   const auto answer = [&](const WorkerReport& report) { send(socket, &report, sizeof report, MSG_NOSIGNAL); };
   std::optional<KeptConnection> connection;
-  for (std::array<char, k_longest_item> item{};;) {
+  for (std::size_t position = 0;;) {
     if (wait_ready(socket, POLLIN, BootClock::now() + k_batch_idle_time, {}) == Ready::timeout)
       connection.reset();
-    const ssize_t size = TEMP_FAILURE_RETRY(recv(socket, item.data(), item.size(), 0));
-    if (size <= 0) return;
+    if (TEMP_FAILURE_RETRY(recv(socket, &position, sizeof position, 0)) <= 0) return;
     if (!connection) connection.emplace(*context.store);
-    const ItemResult result = run_item(batch, context, signals, {item.data(), static_cast<std::size_t>(size)},
-                                       socket, [&] { answer({}); });
+    const ItemResult result =
+        run_item(batch, context, signals, batch.items.at(position), socket, [&] { answer({}); });
     // After a failover, the server's name may lead elsewhere.
     if (result.error)
       connection.reset();
@@ -105,8 +104,9 @@ void Workers::start(std::string_view item) {
   Worker& worker = *std::ranges::find(workers_, std::string_view(), &Worker::item);
   worker.item = item;
   worker.is_attempting = true;
+  const std::size_t position = batch_.position_of(item);
   // A failure shows in wait(), as the end of the worker.
-  if (send(worker.socket.get(), item.data(), item.size(), MSG_NOSIGNAL) < 0)
+  if (send(worker.socket.get(), &position, sizeof position, MSG_NOSIGNAL) < 0)
     shutdown(worker.socket.get(), SHUT_WR);
 }
 

@@ -84,6 +84,7 @@ struct Work {
   // An ending signal has come during the work, or a signal has ended the release.
   bool is_signalled = end.asked_to_end != 0 || end.passed_on.signal != 0;
   bool has_result = true;                  // false: the job has neither succeeded nor failed
+  bool may_mark = true;                    // false: not even a success gets the marker of --once
   bool is_marked = false;                  // the store has confirmed the marker of --once
   std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
 };

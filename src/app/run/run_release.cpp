@@ -227,8 +227,8 @@ void release_locks(Run& run, Work& work) {
   if (run.request.replace) excuse_if_replaced(locks, job, Interrupt{run.signals.fd()});
   // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
   const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
-  const bool completed =
-      !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
+  const bool completed = work.may_mark && !work.answer && job.wait_status == 0 &&
+                         job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done
                                  ? k_unless_reason
                                  : describe_end(job) + (job.survivor.empty() ? "" : "; " + job.survivor);

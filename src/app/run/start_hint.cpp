@@ -38,15 +38,18 @@ std::string permission_hint(const std::string& path) {
 }
 
 // Returns a hint if only a shell would understand `word`, or if it ends in a carriage return; otherwise "".
-std::string shell_syntax_hint(const std::string& word) {
-  if (is_shell_builtin(word)) return "'" + word + "' is a shell builtin: use -c '" + word + " ...'";
+std::string shell_syntax_hint(const std::string& word, Caller caller) {
   if (word.ends_with('\r')) return "the calling script has Windows line endings (CRLF): run dos2unix on it";
-  if (word.find_first_of(" \t\n|&;<>()$`*?") != std::string::npos || word.starts_with('~'))
-    return "this is one word, taken as the name of a program: for a shell command use -c " +
-           shell_quoted(word);
-  if (word.find('=') < word.find('/') && !word.starts_with('-'))
-    return "to set a variable, write env " + shell_word(word) + " COMMAND, or use -c";
-  return {};
+  std::string hint;
+  if (is_shell_builtin(word))
+    hint = "'" + word + "' is a shell builtin: use -c '" + word + " ...'";
+  else if (word.find_first_of(" \t\n|&;<>()$`*?") != std::string::npos || word.starts_with('~'))
+    hint =
+        "this is one word, taken as the name of a program: for a shell command use -c " + shell_quoted(word);
+  else if (word.find('=') < word.find('/') && !word.starts_with('-'))
+    hint = "to set a variable, write env " + shell_word(word) + " COMMAND, or use -c";
+  if (caller == Caller::run || hint.empty()) return hint;
+  return R"(for a shell command use -c, and write "$KLOCK_ITEM" for the item)";
 }
 
 // Returns the script's #! line without the "#!", or "" if the program is not a script.
@@ -70,16 +73,17 @@ std::string describe_failed_start(const std::string& program, int error) {
   return system_failure("cannot run " + program, error).error.what;
 }
 
-std::string missing_program_hint(const std::string& word) {
+std::string missing_program_hint(const std::string& word, Caller caller) {
   if (word.empty()) return "the command is an empty word";
   if (const char* shell = std::getenv("SHELL"); shell != nullptr && word == shell)
     return "check the variable SHELL";
   if (word.find('/') != std::string::npos)
-    return file_mode_of(word) != 0 ? permission_hint(word) : shell_syntax_hint(word);
+    return file_mode_of(word) != 0 ? permission_hint(word) : shell_syntax_hint(word, caller);
   if (S_ISREG(file_mode_of(word)))
-    return "for the file in the current directory write " + shell_word("./" + word) +
+    return "for the file in the current directory write " +
+           (caller == Caller::each ? "./ before its name" : shell_word("./" + word)) +
            (access(word.c_str(), X_OK) == 0 ? "" : "; " + permission_hint(word));
-  if (std::string hint = shell_syntax_hint(word); !hint.empty()) return hint;
+  if (std::string hint = shell_syntax_hint(word, caller); !hint.empty()) return hint;
   if (word.starts_with('-'))
     return word == "--" ? "leave this -- out" : "options of klock go before the -- and the lock's name";
   const char* const path = std::getenv("PATH");

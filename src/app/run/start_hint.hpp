@@ -12,8 +12,10 @@ std::string describe_failed_start(const std::string& program, int error);
 // In the other functions of this header, `word` is the command's first word as typed, and the result is "" if
 // there is no advice. They read files, so call them only after a failure, or for --dry-run.
 
-// The hint for a program that find_program() has not found.
-std::string missing_program_hint(const std::string& word);
+// The hint for a program that find_program() has not found. For `klock each`, `word` may have an item in
+// place of {}. A line with that word would do one item in place of all, so the hint offers no such line.
+enum class Caller { run, each };
+std::string missing_program_hint(const std::string& word, Caller caller = Caller::run);
 
 // A further hint for a program that was not found, if the lock's `name` was probably not meant as a name:
 // `name` is "flock", a number, or the name of a program.

@@ -86,6 +86,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     }
     return marked;
   }
+  Status prepare_markers() override { return markers_.try_writing(); }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
   }

@@ -56,8 +56,32 @@ def test_a_failed_item_gets_one_line_and_no_mark_and_the_others_go_on(anywhere):
     assert (done.status, done.out) == (123, "")
     assert [line.split(" (")[0] for line in done.err.splitlines()] == [f"klock: n: '{n}' has failed: exit {n}" for n in (3, 75)]
     assert pathlib.Path(anywhere.directory, "log").read_text() == "secret\n" * 3
-    assert story(anywhere) == ["failed", "exit 123"] and jobs(anywhere)["n"]["runs"][0]["output"] == done.err.strip()
+    assert story(anywhere) == ["failed", "exit 123"]
+    assert jobs(anywhere)["n"]["runs"][0]["output"] == (
+        done.err + "klock: n: 1 done now, 0 done before or by others, 2 failed, 0 left; the last to fail was '75': exit 75")
     assert each.run(anywhere, [0, 3, 75], "echo").out == "3\n75\n"
+
+
+@everywhere
+def test_at_max_failures_the_running_items_finish_and_no_further_item_starts(anywhere):
+    anywhere.hold("n:busy")
+    call = each.start(anywhere, ["busy", "a", "X", "Y", "c"], "-P2", "-E0", "--max-failures", "2", "-c",
+                      "case $KLOCK_ITEM in X|Y) exit 1; esac; " + GATED)
+    wait_until(lambda: call.err.count("has failed") == 2 and call.out and holds_for(lambda: call.status is None, 0.5), what="both have failed")
+    anywhere.let("a")
+    assert (call.wait(), call.out, call.err.count("\n")) == (123, "a\n", 3)
+    assert "2 items are left: --max-failures 2 is reached" in call.err.splitlines()[-1]
+    assert states(anywhere, "aXYc") == ["done"] + ["pending"] * 3 and story(anywhere) == ["failed", "exit 123"]
+
+
+def test_below_max_failures_a_call_goes_on_and_does_not_mention_the_option(on_local):
+    done = each.run(on_local, [1, 0], "--max-failures", "2", "-c", "exit $KLOCK_ITEM")
+    assert (done.status, done.err.count("\n")) == (123, 1) and states(on_local, [1, 0]) == ["pending", "done"]
+
+
+def test_a_blank_line_is_no_item_but_other_lines_keep_their_spaces(on_local):
+    assert each.run(on_local, b" \t\r\n a \n\t\n", "printf", "[%s]").out == "[ a ]"
+    assert each.run(on_local, b" \0", "-0", "printf", "[%s]").out == "[ ]"
 
 
 @everywhere
@@ -154,9 +178,9 @@ def test_a_store_without_shared_locks_refuses_as_for_a_reader(anywhere):
 
 
 def test_of_many_failures_the_last_whole_lines_are_stored(on_local):
-    done = each.run(on_local, [f"{number:0100}" for number in range(12)], "--output", "log", "false")
-    stored = jobs(on_local)["n"]["runs"][0]["output"].splitlines()
-    assert 1 < len(stored) < 10 and stored == done.err.splitlines()[-len(stored):]
+    done = each.run(on_local, [f"{number:0100}" for number in range(12)], "false")
+    *stored, last = jobs(on_local)["n"]["runs"][0]["output"].splitlines()
+    assert 1 < len(stored) < 10 and stored == done.err.splitlines()[-len(stored):] and " 12 failed, " in last
 
 
 def test_a_batch_removes_the_files_of_expired_marks(on_local, local_directory):
@@ -201,7 +225,10 @@ def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
     ("printf 'a\\nb\\0' | klock each n echo", 65, "NUL"), ("printf 'a\\n%4097s' | klock each n echo", 65, "line 2"),
     ("klock each -0 n echo </dev/zero", 65, "256 MiB"), ("klock each n echo <.", 65, "directory"), ("klock each n echo <&-", 65, "cannot read"),
     ("klock each -P 0 n echo", 64, "1 to 256"), ("klock each -P 257 n echo", 64, "1 to 256"), ("klock each n", 64, "klock each NAME COMMAND"),
-    ("klock each $(printf %0121d) echo", 64, "120 bytes"), ("klock each --key k n echo", 64, "--key")])
+    ("klock each $(printf %0121d) echo", 64, "120 bytes"), ("klock each --key k n echo", 64, "--key"),
+    ("klock each --max-failures 0 n echo", 64, "above 0"), ("klock each --max-failures 5% n echo", 64, "above 0"),
+    ("klock each --clear n echo", 64, "runs nothing"), ("klock each --clear n -c echo", 64, "runs nothing"),
+    ("klock each --changed --once $(printf %0149d) n echo", 64, "148 bytes")])
 def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
     done = shells.run(on_local, line)
     assert (done.status, done.out) == (status, "") and cause in done.err and on_local.run("log").out == ""

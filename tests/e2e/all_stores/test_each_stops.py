@@ -161,7 +161,7 @@ def test_a_worker_gathers_no_descriptors_or_threads(anywhere):
 
 
 def test_a_terminal_shows_the_progress_and_ctrl_c_leaves_no_mark(on_local):
-    line = "klock each n true; echo status $?; exec klock each n -c \"$0\" <<<$'.\\na\\nb'"
+    line = "klock each n true; echo status $?; exec klock each n --output /dev/tty -c \"$0\" <<<$'.\\na\\nb'"
     terminal = ScreenTerminal(on_local, "bash", "-c", line, GRACEFUL, env=shells.environment(on_local))
 
     def shows(text):
@@ -172,7 +172,7 @@ def test_a_terminal_shows_the_progress_and_ctrl_c_leaves_no_mark(on_local):
         wait_until(lambda: shows("klock: n: 1 done, 1 running, 0 failed, 1 left, about ") and shows("a "), what="the progress")
         assert shows("status 64")
         terminal.tty.sendintr()
-        wait_until(lambda: shows("klock: n: 1 done, 0 running, 1 failed, 1 left") and not terminal.tty.isalive(), what="the end")
+        wait_until(lambda: shows("klock: n: 1 done now, 0 done before or by others, 1 failed, 1 left") and not terminal.tty.isalive(), what="the end")
         assert terminal.tty.signalstatus == signal.SIGINT and terminal.raw.count(b"INT\r\n") == 1
     finally:
         close_terminal(terminal.tty)

@@ -4,7 +4,7 @@ import collections
 import re
 
 import pytest
-from support import every_kind
+from support import each, every_kind
 from support.every_kind import on
 from support.independent import Independent
 from support.plain_user import WITHOUT_SCRIPTS, without_scripts
@@ -18,10 +18,10 @@ READS = ["status n", "status n held a b c", "status", "list", "list ./*", "watch
          "wait n", "run --dry-run n true"]
 
 
-def connections(klock, line, trace):
+def connections(klock, line, trace, stdin=None):
     """How often the line has connected to each port."""
     done = klock.start_program("strace", "-f", "-e", "trace=connect", "-o", trace, klock.path, *line.split(),
-                               env={"ASAN_OPTIONS": "detect_leaks=0"})
+                               env={"ASAN_OPTIONS": "detect_leaks=0"}, stdin=stdin)
     assert done.wait(30) in (0, 1) and done.err == "", line
     return collections.Counter(map(int, re.findall(r"sin_port=htons\((\d+)\)", trace.read_text())))
 
@@ -32,6 +32,15 @@ def test_a_reading_command_connects_once_to_each_server(anywhere, tmp_path):
     anywhere.hold("held")
     for line in READS:
         assert max(connections(anywhere, line, tmp_path / "trace").values()) == 1, line
+
+
+@on("redis", "postgres", "sentinel", "cluster")
+def test_clearing_a_long_list_connects_once_to_each_server(anywhere, tmp_path):
+    assert each.run(anywhere, [0, 1500, 2499], "true").status == 0
+    (tmp_path / "list").write_text("".join(f"{number}\n" for number in range(2500)))
+    with open(tmp_path / "list", "rb") as items:
+        assert max(connections(anywhere, "each --clear n", tmp_path / "trace", items).values()) == 1
+    assert each.states(anywhere, [0, 1500, 2499]) == ["pending"] * 3
 
 
 @pytest.mark.deep

@@ -328,6 +328,16 @@ def test_both_share_one_batch_and_do_each_item_once(both):
 
 
 @beside(*since(V0_4))
+def test_a_release_does_cleared_items_again_and_knows_the_marks_of_versions_and_the_stored_counts(store, old):
+    assert each.run(old, "ab", "true").status == 0 and each.run(store, "a", "--clear").status == 0
+    assert each.run(old, "ab", "echo").out == "a\n"
+    assert each.run(store, ["/bin/sh", "/"], "--changed", "true").status == 123
+    assert jobs(old)["n"]["runs"][0]["output"].endswith("the last to fail was '/': it is not a regular file")
+    (item,) = json.loads(each.run(store, ["/bin/sh"], "--changed", "--dry-run", "--json").out)
+    assert old.run("once", "show", item["name"], item["once"]).status == 0
+
+
+@beside(*since(V0_4))
 def test_every_kind_of_line_in_a_record_means_the_same_to_the_other_version(both):
     one, other = both
     assert one.run("run", "--output", "log", "m", "-c", "echo full; exit 3").status == 3

@@ -16,7 +16,7 @@ exec 9>f; klock flock 9; klock status ./f; klock flock -u 9
 lock=$(klock acquire n); eval "$lock"; klock renew n; klock check n; klock status n; klock list; klock watch --once
 klock release n; klock wait n; klock acquire --for 1h n; klock force-release --yes n
 klock jobs; klock pause n --for 1h; klock resume n; klock jobs --forget n
-seq 3 | klock each -P 2 n true; seq 4 | klock each --dry-run n
+seq 3 | klock each -P 2 n true; seq 4 | klock each --dry-run n; seq 4 | klock each --clear n; echo /bin/sh | klock each --changed n true
 klock log; klock stats; klock stats --prometheus; klock doctor || test $? = 1; klock completion bash"""
 
 

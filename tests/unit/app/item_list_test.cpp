@@ -25,7 +25,8 @@ std::vector<std::string> random_items(std::mt19937& random, std::string_view alp
 TEST(ItemList, LineEndsByteOrderMarksEmptyLinesAndRepetitionsMakeNoDifference) {
   for (unsigned seed = 0; seed < 2000; ++seed) {
     std::mt19937 random(seed);
-    const auto items = random_items(random, "ab \t'\"\\#{}\xff\xef\xbb");
+    auto items = random_items(random, "ab \t'\"\\#{}\xff\xef\xbb");
+    std::erase_if(items, [](const std::string& item) { return item.find_first_not_of(" \t") == item.npos; });
     std::string text;
     const auto add_line = [&](const std::string& line) {
       if (random() % 4 == 0) text += "\xEF\xBB\xBF";
@@ -33,7 +34,8 @@ TEST(ItemList, LineEndsByteOrderMarksEmptyLinesAndRepetitionsMakeNoDifference) {
     };
     for (std::size_t i = 0; i < items.size(); ++i) {
       add_line(items[i]);
-      while (random() % 3 == 0) add_line(random() % 2 == 0 ? "" : items[random() % (i + 1)]);
+      while (random() % 3 == 0)
+        add_line(random() % 2 == 0 ? std::string(" \t ", random() % 4) : items[random() % (i + 1)]);
     }
     if (!text.empty() && random() % 2 == 0) text.pop_back();
     ASSERT_EQ(*split_list(text, false), Items(items.begin(), items.end())) << "seed " << seed;

@@ -5,10 +5,18 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
+#include <random>
 
 namespace klock {
 namespace {
+
+Items items_of_letters(std::string_view letters) {
+  Items items;
+  for (std::size_t i = 0; i < letters.size(); ++i) items.push_back(letters.substr(i, 1));
+  return items;
+}
 
 // Follows a Schedule in virtual time. Each letter is an item that takes ten seconds. Capitals fail.
 struct ScheduledCall {
@@ -33,9 +41,7 @@ struct ScheduledCall {
   // Returns each start with its second, and then the second of the end and the counts.
   std::string story() {
     using Kind = Schedule::Step::Kind;
-    Items items;
-    for (std::size_t i = 0; i < letters.size(); ++i) items.push_back(letters.substr(i, 1));
-    Schedule schedule(items, parallel, patience);
+    Schedule schedule(items_of_letters(letters), parallel, patience);
     for (Schedule::Step step{}; now != k_never && (step = schedule.next_step(now)).kind != Kind::finish;) {
       if (step.kind == Kind::read_marks)
         schedule.on_marks(std::vector<bool>(schedule.items_to_read().size()));
@@ -102,6 +108,113 @@ TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
   const Instant answered = Instant() + std::chrono::seconds(3);
   schedule.on_states({ItemState::running}, true, answered);
   EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
+}
+
+TEST(Schedule, ACallThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
+  const std::string letters(k_items_per_request + 1, 'a');
+  Schedule schedule(items_of_letters(letters), 1, std::nullopt);
+  schedule.on_marks(std::vector<bool>(k_items_per_request));
+  schedule.halt();
+  EXPECT_FALSE(schedule.has_read_marks());
+  EXPECT_TRUE(Schedule({}, 1, std::nullopt).has_read_marks());
+}
+
+// A call in virtual time, whose items end in any way. Other calls hold some items for a while, and do some.
+class SeededCall {
+ public:
+  explicit SeededCall(unsigned seed) : random_(seed) {}
+
+  void follow() {
+    using Kind = Schedule::Step::Kind;
+    for (int steps = 0; !::testing::Test::HasFailure(); ++steps) {
+      ASSERT_LT(steps, 100'000) << "the call does not end";
+      const Schedule::Step step = schedule_.next_step(now_);
+      if (step.kind == Kind::finish) return check_end();
+      if (step.kind == Kind::read_marks) read_marks();
+      if (step.kind == Kind::inspect) inspect();
+      if (step.kind == Kind::next_pass) schedule_.next_pass(now_);
+      if (step.kind == Kind::start) start();
+      if (step.kind == Kind::wait) wait(step.until);
+    }
+  }
+
+ private:
+  bool one_in(unsigned count) { return random_() % count == 0; }
+  std::size_t ended_as(ItemEnd end) const {
+    return static_cast<std::size_t>(
+        std::ranges::count_if(ends_, [=](const auto& one) { return one.second == end; }));
+  }
+  bool has_most_failures() const { return most_failures_ && ended_as(ItemEnd::failed) >= *most_failures_; }
+
+  void read_marks() {
+    std::vector<bool> marked;
+    for (const std::string_view item : schedule_.items_to_read()) {
+      marked.push_back(one_in(5));
+      if (marked.back()) ends_[item.data()] = ItemEnd::skipped;
+    }
+    schedule_.on_marks(marked);
+  }
+
+  void inspect() {
+    std::vector<ItemState> states;
+    for (const std::string_view item : schedule_.items_to_inspect()) {
+      EXPECT_FALSE(ends_.contains(item.data()));
+      states.push_back(one_in(4) ? ItemState::running : one_in(20) ? ItemState::done : ItemState::pending);
+      if (states.back() == ItemState::done) ends_[item.data()] = ItemEnd::skipped;
+    }
+    schedule_.on_states(states, one_in(2), now_);
+  }
+
+  void start() {
+    EXPECT_FALSE(has_most_failures());
+    const std::string_view item = schedule_.start();
+    EXPECT_FALSE(ends_.contains(item.data())) << "an item has a second turn";
+    running_.emplace(now_ + Milliseconds(random_() % 1000), item);
+    EXPECT_LE(running_.size(), parallel_);
+    schedule_.on_attempted();
+  }
+
+  void wait(Instant until) {
+    now_ = running_.empty() ? until : std::min(until, running_.begin()->first);
+    ASSERT_NE(now_, k_never) << "the call waits for nothing";
+    if (!running_.contains(now_)) return;
+    using enum ItemEnd;
+    constexpr std::array k_ends{done, done, failed, skipped, busy, paused, untried, changed, missing};
+    const ItemEnd end = k_ends.at(random_() % k_ends.size());
+    const std::string_view item = running_.extract(running_.begin()).mapped();
+    if (end != busy && end != untried) ends_[item.data()] = end;
+    schedule_.on_end(item, end, now_);
+  }
+
+  void check_end() const {
+    const std::size_t done = ended_as(ItemEnd::done) + ended_as(ItemEnd::skipped);
+    const std::size_t failed = ended_as(ItemEnd::failed);
+    EXPECT_TRUE(running_.empty());
+    EXPECT_EQ(schedule_.counts(),
+              (ItemCounts{done, 0, failed, letters_.size() - done - failed, ended_as(ItemEnd::done)}));
+    EXPECT_EQ(schedule_.has_most_failures(), has_most_failures());
+    EXPECT_TRUE(has_most_failures() || patience_ || ends_.size() == letters_.size())
+        << "an item has had no turn";
+  }
+
+  std::mt19937 random_;
+  const std::string letters_ = std::string(random_() % 60, 'x');
+  const std::size_t parallel_ = 1 + random_() % 12;
+  const std::optional<Duration> patience_ =
+      one_in(3) ? std::optional<Duration>(Milliseconds(random_() % 3 * 100)) : std::nullopt;
+  const std::optional<std::size_t> most_failures_ =
+      one_in(2) ? std::optional<std::size_t>(1 + random_() % 4) : std::nullopt;
+  Schedule schedule_{items_of_letters(letters_), parallel_, patience_, most_failures_};
+  Instant now_{};
+  std::multimap<Instant, std::string_view> running_;
+  std::map<const char*, ItemEnd> ends_;  // of the items that need no further turn in this call
+};
+
+TEST(Schedule, HoweverItemsEndEachHasOneTurnNoneStartsAfterTheMostFailuresAndTheCountsAreTrue) {
+  for (unsigned seed = 0; seed < 3000 && !HasFailure(); ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    SeededCall(seed).follow();
+  }
 }
 
 TEST(ProgressText, TheEstimateLeavesOutTheItemsThatWereDoneBefore) {

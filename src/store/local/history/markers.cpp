@@ -156,7 +156,7 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   // In a chosen lock directory all may read the marker, as users who share the locks must see which work is
   // done. In the state directory the marker is private, as it reveals as much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
-  std::string temporary = directory_ + "/" + k_temporary_marker_prefix + "XXXXXX";
+  std::string temporary = temporary_path();
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
   int error =
@@ -168,6 +168,24 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   }
   const Fd above(open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (above) fsync(above.get());
+  return {};
+}
+
+// A template for mkostemp(3).
+std::string Markers::temporary_path() const {
+  return directory_ + "/" + k_temporary_marker_prefix + "XXXXXX";
+}
+
+// The one byte finds a full disk. Nothing is flushed, since that would slow down a short batch.
+Status Markers::try_writing() const {
+  KLOCK_CHECK(places({}, {}));
+  KLOCK_CHECK(prepare());
+  std::string temporary = temporary_path();
+  const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
+  if (file) unlink(temporary.c_str());
+  const NoFileLimitSignal quiet;
+  if (!file || write(file.get(), "\n", 1) != 1)
+    return path_failure("cannot write a marker into", directory_, errno);
   return {};
 }
 

@@ -33,6 +33,9 @@ class Markers {
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
              bool in_series = false) const;
 
+  // Creates the directory as put() does, and writes a temporary file there. Errors: as for find().
+  Status try_writing() const;
+
   // Removes the marker. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
@@ -46,6 +49,7 @@ class Markers {
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;
+  std::string temporary_path() const;
   void collect_garbage(bool in_series) const;
 
   std::string directory_;  // empty: there is no directory for markers

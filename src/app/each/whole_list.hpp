@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: MIT
+// The two forms of `klock each` that go through the whole list without a lock or a command. Each uses one
+// connection, and each request may take --store-timeout. Errors: the store's, system.
+#pragma once
+
+#include "app/each/batch.hpp"
+
+namespace klock {
+
+// --dry-run. Prints nothing unless it has read the states of all items.
+Status print_item_states(const Batch& batch, const Context& context);
+
+// --clear. Prints the count, and returns the exit status. After an error, some marks may be gone.
+Result<int> clear_items(const Batch& batch, const Context& context);
+
+}  // namespace klock

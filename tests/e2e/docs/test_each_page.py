@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: MIT
+"""The lines of klock-each(1), and the adoption of --changed, taken from the pages and run as they stand there."""
+import gzip
+import pathlib
+import re
+import shutil
+
+import pytest
+from support.cookbook import BLOCK, PAGE, Kitchen
+
+TEXT = PAGE.with_name("klock-each.1.md").read_text()
+EQUIVALENTS = [tuple(line.replace("\\|", "|") for line in row) for row in re.findall(r"^\| `((?:xargs|parallel) .*)` \| `(.*)` \|$", TEXT, re.M)]
+
+
+@pytest.fixture
+def kitchen(on_local, tmp_path):
+    return Kitchen(on_local, tmp_path / "kitchen")
+
+
+def example(word):
+    (block,) = [block for block in BLOCK.findall(TEXT) if word in block]
+    return block
+
+
+def effects(kitchen, line, folder):
+    """Runs the line in a new folder. Returns whether it has succeeded, what its commands got, and the files that it has made."""
+    (folder / "in").mkdir(parents=True)
+    (folder / "out").mkdir()
+    items = ["in/a,1.gz", "in/bad,2.gz", "in/$(x);,3.v2.gz"]
+    for item in items:
+        (folder / item).write_bytes(gzip.compress(item.encode() + b"\n"))
+    (folder / "list").write_text("".join(item + ("\0" if " -0 " in line else "\n") for item in items))
+    kitchen.log.write_text("")
+    status = kitchen.shell(f"cd {folder}; {line}").status
+    return status == 0, sorted(kitchen.logged()), {path.relative_to(folder) for path in folder.rglob("*") if path.name != "log"}
+
+
+def test_the_table_has_all_its_rows():
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 11
+
+
+@pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
+def test_a_line_of_the_table_does_what_xargs_or_parallel_does(kitchen, tmp_path, theirs, ours):
+    assert shutil.which(theirs.split()[0])
+    for name in "load", "convert":
+        kitchen.logs(name, 'test "$1" != in/bad,2.gz')
+    kitchen.program("psql", f"cat >>{kitchen.log}")
+    expected = effects(kitchen, theirs, tmp_path / "theirs")
+    assert effects(kitchen, ours, tmp_path / "ours") == expected and expected != effects(kitchen, "true", tmp_path / "nothing")
+
+
+def test_the_pipeline_of_the_table_fails_for_a_broken_file(kitchen):
+    (line,) = [ours for _, ours in EQUIVALENTS if "|" in ours]
+    kitchen.program("psql", "cat")
+    assert kitchen.shell("echo text >a.gz; echo a.gz >list; " + line).status == 123
+
+
+def test_the_nightly_list_is_due_once_on_each_day(kitchen):
+    kitchen.logs(pathlib.Path(kitchen.klock.directory, "dump"))
+    kitchen.shell("echo app >databases")
+    for day, dumps in ("2027-01-01", 1), ("2027-01-01", 1), ("2027-01-02", 2):
+        kitchen.program("date", f"echo {day}")
+        assert kitchen.shell(example("./dump")).status == 0 and len(kitchen.logged()) == dumps
+
+
+def test_only_march_is_done_again(kitchen):
+    kitchen.program(pathlib.Path(kitchen.klock.directory, "fill"), 'echo "$1"')
+    assert kitchen.shell("printf '%s\\n' 2026-02-28 2026-03-01 2026-03-31 2026-04-01 | tee days | klock each backfill true").status == 0
+    assert kitchen.shell(example("--clear backfill")).out == "cleared 2 of 2 items\n2026-03-01\n2026-03-31\n"
+
+
+def test_the_migration_ends_at_the_first_failed_tenant(kitchen):
+    kitchen.program(pathlib.Path(kitchen.klock.directory, "migrate"), 'echo "$1"; test "$1" != 2')
+    done = kitchen.shell("seq 5 >tenants; " + example("./migrate"))
+    assert (done.status, done.out) == (123, "1\n2\n")
+
+
+def test_after_the_adoption_of_changed_only_new_and_changed_files_are_loaded(kitchen):
+    text = PAGE.with_name("klock-upgrading.7.md").read_text().partition("## FROM 0.4.0")[2]
+    listing, marking = BLOCK.findall(text)[:2]
+    kitchen.program(pathlib.Path(kitchen.klock.directory, "load.sh"), 'echo "$1"')
+    assert kitchen.shell("mkdir in; touch -d @1 'in/Orders March.csv' in/corrected.csv; " + example("-P 4 import")).status == 0
+    done = kitchen.shell(f"touch -d @2 in/corrected.csv in/new.csv; {listing} sed -i /corrected/d loaded; {marking} {example('-mmin')}")
+    assert (done.status, sorted(done.out.split())) == (0, ["in/corrected.csv", "in/new.csv"])

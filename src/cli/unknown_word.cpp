@@ -40,15 +40,30 @@ constexpr CommandHabit k_command_habits[] = {
     {"version", "use 'klock --version'"}};
 
 // Advice for options that users know from other programs (flock, consul lock, etcdctl, GNU sem, timeout,
-// redis-cli, journalctl) or often guess.
+// xargs, GNU parallel, redis-cli, journalctl) or often guess.
 struct OptionHabit {
   std::string_view typed;        // the option names that users try, comma-separated and without dashes
   std::string_view ours;         // one of klock's options; the row applies to the subcommands that have it
   std::string_view advice = {};  // if empty, the advice is "did you mean" with the option `ours`
 };
 
+constexpr std::string_view k_of_batches = "max-procs";  // only `klock each` has this option
+
 // The first row that applies is used.
 constexpr OptionHabit k_option_habits[] = {
+    {"I, i, replace", k_of_batches, "leave it out, and write {} for the item"},
+    // The digits are what remains of -n1.
+    {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-args, max-lines", k_of_batches,
+     "leave out -n N and -L N: each line is one item, and each command gets one item"},
+    {"r, no-run-if-empty", k_of_batches, "leave it out: an empty list runs nothing"},
+    {"a, arg-file", k_of_batches, "the list comes from standard input: write <FILE"},
+    {"halt, halt-on-error", k_of_batches, "use --max-failures N"},
+    {"joblog", k_of_batches,
+     "leave it out: the store keeps the marks, which --dry-run shows, and a log: klock log 'NAME:*'"},
+    {"resume, resume-failed, retry-failed, retries", k_of_batches,
+     "leave it out: the same line again does the items that are not done"},
+    {"f, force, redo", k_of_batches, "to do items again, first remove their marks with --clear"},
+    {"j, jobs, parallel, slots", k_of_batches, "use -P N"},
     {"timeout, t", "max-hold", "--wait limits the wait for the lock, --max-hold the time of the command"},
     {"timeout, t, W, try, lock-timeout, wait-timeout, max-wait, semaphoretimeout, semaphore-timeout, st",
      "wait"},
@@ -58,7 +73,6 @@ constexpr OptionHabit k_option_habits[] = {
     {"e, write", "exclusive"},
     {"read", "shared"},
     {"j, P, n=, jobs, max-procs, limit, max, count, concurrency, semaphore", "slots"},
-    {"j, jobs, parallel, slots", "max-procs", "use -P N"},
     {"lease, expire, expires, expiry, session-ttl, ex, px", "ttl"},
     {"max-time, time-limit, deadline", "max-hold"},
     {"exit-code", "conflict-exit-code"},
@@ -127,6 +141,9 @@ std::string option_advice(const Syntax& syntax, std::string_view name) {
   for (const Option* option : options_of(syntax)) known.push_back(option->name);
   for (const OptionHabit& habit : k_option_habits) {
     if (!has_option(syntax, habit.ours)) continue;
+    // A line of xargs or parallel also lacks the name.
+    if (habit.ours == k_of_batches && has_item(habit.typed, name))
+      return "; " + std::string(habit.advice) + "; a name comes before the command: klock each NAME COMMAND";
     if (has_item(habit.typed, name))
       return habit.advice.empty() ? did_you_mean(habit.ours) : "; " + std::string(habit.advice);
     for (const std::string_view typed : items_of(habit.typed))
@@ -208,6 +225,13 @@ bool is_long_with_one_dash(std::string_view word) {
   if (std::ranges::any_of(ours, [=](const Option* option) { return option->name == name; })) return true;
   return word[1] != 'm' && std::any_of(std::begin(k_option_habits), std::end(k_option_habits),
                                        [=](const OptionHabit& habit) { return has_item(habit.typed, name); });
+}
+
+bool is_habit_of_batches(const Syntax& syntax, char letter) {
+  return has_option(syntax, k_of_batches) &&
+         std::ranges::any_of(k_option_habits, [=](const OptionHabit& habit) {
+           return habit.ours == k_of_batches && has_item(habit.typed, {&letter, 1});
+         });
 }
 
 std::string unknown_option(const Syntax& syntax, const std::string& option,

@@ -23,6 +23,9 @@ std::string unknown_command(std::span<const std::string> words);
 // because these are valid uses of -h and -m.
 bool is_long_with_one_dash(std::string_view word);
 
+// Whether `syntax` is that of `klock each`, and `letter` is a well-known option of xargs or GNU parallel.
+bool is_habit_of_batches(const Syntax& syntax, char letter);
+
 // The message for an unknown option, such as "unknown option '--wiat', did you mean '--wait'?". `words` is
 // the command line from the faulty word on, and `option` is the unknown part of that word. A value that could
 // be a password is not shown: the next word, the text after '=', or the text attached to -a, -p or -u.

@@ -91,8 +91,9 @@ class Splitter {
     std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
     if (!has_command() || split_.operands.empty()) return failure(ErrorKind::usage, what);
     // After the lock's name, an unknown letter most likely belongs to the command, as in `klock run rsync
-    // -a`. So leave out the advice about klock's options.
-    if (option.size() == 2) what = "unknown option '" + option + "'";
+    // -a`. So leave out the advice about klock's options, except that for those who come from xargs.
+    if (option.size() == 2 && !is_habit_of_batches(syntax_, option[1]))
+      what = "unknown option '" + option + "'";
     const std::string& name = split_.operands.front();
     if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(syntax_, name)));
     // Fail even if the word may belong to the command: otherwise a mistyped option would be run as the

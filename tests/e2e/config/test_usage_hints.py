@@ -147,3 +147,15 @@ def test_the_help_of_a_subcommand_leads_with_examples_that_work(on_local):
 def test_a_word_that_became_the_name(on_local, words, status, advice):
     done = on_local.run("run", *words.split())
     assert done.status == status and advice in done.err
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("option, advice", [
+    ("-I {}", "write {} for the item"), ("-I%", "write {} for the item"), ("-n1", "gets one item"), ("-0n10", "gets one item"), ("-L 1", "gets one item"),
+    ("--max-args=1", "gets one item"), ("-r", "an empty list runs nothing"), ("-a list", "<FILE"), ("--halt now,fail=1", "--max-failures"),
+    ("--joblog log", "the store keeps the marks"), ("--resume", "the same line again"), ("-j4", "-P N"), ("--force", "--clear")])
+def test_an_option_of_xargs_or_parallel_gets_advice_before_and_after_the_name(on_local, option, advice):
+    for words in [*option.split(), "n"], ["n", *option.split()]:
+        done = on_local.run("each", *words, "echo")
+        assert done.status == 64 and advice in done.err and "klock each NAME COMMAND" in done.err and "password" not in done.err
+    assert advice not in on_local.run("run", *option.split(), "n", "echo").err

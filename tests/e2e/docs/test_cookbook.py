@@ -5,11 +5,13 @@ import os
 import pathlib
 import re
 import threading
+import time
 
 import pytest
 from support import shells
 from support.cookbook import BLOCK, Kitchen, blocks, cron_command, inline_commands, klock_commands, sections
 from support.proc import wait_until
+from support.records import jobs
 
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
 
@@ -326,19 +328,60 @@ def test_script_that_is_told(kitchen):
     assert kitchen.logged() == ["make-snapshot"]
 
 
-def test_the_inbox_loads_each_complete_file_once_and_leaves_a_busy_one_silently(kitchen, tmp_path):
-    (line,) = blocks("An inbox")
-    inbox = tmp_path / "inbox"
-    command = cron_command(line).replace("/srv/inbox", str(inbox))
+@pytest.fixture
+def inbox(kitchen, tmp_path):
+    script, _ = blocks("An inbox")
+    folder = tmp_path / "inbox"
+    folder.mkdir()
+    kitchen.program("load-inbox", script.replace("/srv/inbox", str(folder)))
+    kitchen.program("mountpoint", "true")
     kitchen.logs("load-orders")
-    assert kitchen.shell(command).status != 0
-    inbox.mkdir()
+    return folder
+
+
+def upload(path, text="", age=600):
+    path.write_text(text)
+    os.utime(path, (time.time() - age,) * 2)
+
+
+@pytest.mark.parametrize("fault", ["mountpoint", "find"])
+def test_the_inbox_records_no_success_without_its_folder_or_its_listing(kitchen, inbox, fault):
+    if fault == "mountpoint":
+        (kitchen.directory / fault).unlink()
+    else:
+        kitchen.program(fault, "echo find: Stale file handle >&2; exit 1")
+    done = kitchen.run("load-inbox")
+    assert (done.status, done.err.count("\n")) == (1, 1) and "inbox" not in jobs(kitchen.klock)
+
+
+def test_the_inbox_has_one_call_on_each_host(kitchen, inbox):
+    kitchen.logs("load-orders", UNTIL_GO)
+    for number in range(5):
+        upload(inbox / f"{number}.csv")
+    first = kitchen.start("load-inbox")
+    wait_until(lambda: len(kitchen.logged()) == 4, what="four loads run")
+    assert kitchen.run("load-inbox").status == 0 and len(kitchen.logged()) == 4
+    (inbox / "go").touch()
+    assert first.wait() == 0 and len(kitchen.logged()) == 5
+
+
+def test_the_loader_of_the_inbox_replaces_the_rows_of_a_file_or_changes_nothing(kitchen, inbox, postgres):
+    _, loader = blocks("An inbox")
+    kitchen.program("load-orders", loader.replace("psql", f"psql {postgres.url}"))
+    postgres.psql("CREATE TABLE orders (file text, id bigint, amount numeric); GRANT ALL ON orders TO app")
+    upload(inbox / "other.csv", "id,amount\n9,1\n")
+    for rows, status, stored in ("1,5\n2,6\n", 0, "1 2 9"), ("3,7\n", 0, "3 9"), ("4,8\nbroken\n", 123, "3 9"):
+        upload(inbox / "O'Brien.csv", "id,amount\n" + rows)
+        assert kitchen.run("load-inbox").status == status
+        assert postgres.psql("SELECT id FROM orders ORDER BY id").split() == stored.split()
+
+
+def test_the_inbox_loads_each_complete_file_once_and_leaves_a_busy_one_silently(kitchen, inbox):
     for name in "Orders March.csv", "busy.csv", "stalled.csv.part":
-        (inbox / name).touch()
-        os.utime(inbox / name, (1, 1))
-    (inbox / "growing.csv").touch()
+        upload(inbox / name)
+    upload(inbox / "growing.csv", age=0)
     kitchen.klock.hold("inbox:./busy.csv")
     for _ in range(2):
-        done = kitchen.shell(command)
+        done = kitchen.run("load-inbox")
         assert (done.status, done.err) == (0, "") and kitchen.logged() == ["load-orders ./Orders March.csv"]
     assert not kitchen.left_out("An inbox")

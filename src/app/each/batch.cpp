@@ -64,7 +64,7 @@ Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context,
   KLOCK_TRY(found, store->are_marked(markers_of_items(batch, items), context.deadline(), interrupt));
   std::vector<bool> marked;
   auto next = found.begin();
-  for (const std::string_view item : items) marked.push_back(batch.key_of(item) && *next++);
+  for (const std::string_view item : items) marked.push_back(batch.has_key(item) && *next++);
   return marked;
 }
 
@@ -76,7 +76,7 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
     inspection.states.push_back(marked[i]                           ? ItemState::done
-                                : !batch.key_of(items[i])           ? ItemState::pending
+                                : !batch.has_key(items[i])          ? ItemState::pending
                                 : lock.occupancy != Occupancy::free ? ItemState::running
                                 : lock.pause                        ? ItemState::paused
                                                                     : ItemState::pending);

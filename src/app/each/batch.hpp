@@ -20,6 +20,7 @@ struct Batch {
   const FileState* file_of(std::string_view item) const;
   // The key of the item's mark. With --changed, only an item that is a regular file has a key.
   std::optional<std::string> key_of(std::string_view item) const;
+  bool has_key(std::string_view item) const { return !request.changed || file_of(item)->is_regular; }
 
   const EachRequest& request;
   const ItemNames names;

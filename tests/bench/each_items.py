@@ -21,7 +21,8 @@ def start(bench, count, *argv):
     if not items.exists():
         items.write_text("".join(f"in/orders-{number:06}.csv\n" for number in range(count)), encoding="ascii")
     with open(items, "rb") as lines:
-        bench.started.append(subprocess.Popen(argv, stdin=lines, env={**bench.env, "PARALLEL_SHELL": "/bin/sh"}, cwd=bench.directory))
+        bench.started.append(subprocess.Popen(argv, stdin=lines, stdout=subprocess.DEVNULL,
+                                              env={**bench.env, "PARALLEL_SHELL": "/bin/sh"}, cwd=bench.directory))
     return bench.started[-1]
 
 
@@ -80,6 +81,24 @@ def done_items(bench, report, calls):
                ["store", "new items/s with -P 4", "ms", "x parallel", "x time for ten times", "MiB"], rows)
 
 
+def changed_and_cleared_items(bench, report, calls, database):
+    count, rows = 1000 if bench.quick else 10_000, []
+    (bench.directory / "in").mkdir()
+    for number in range(count):
+        (bench.directory / f"in/orders-{number:06}.csv").touch()
+    for store, call in calls.items():
+        plain, changed = [*call, "files", "true"], [*call, "--changed", "files", "true"]
+        first_pass = seconds(bench, count, *plain)
+        seconds(bench, count, *call, "-P4", "--changed", "files", "true")
+        without, with_changed = zip(*([seconds(bench, count, *plain), seconds(bench, count, *changed)] for _ in range(11)))
+        before = database.log().count("connection authorized")
+        cleared = seconds(bench, count, *call, "--clear", "files")
+        logins = database.log().count("connection authorized") - before
+        rows.append([store, median_ratio(with_changed, without), cleared * 1e3, 100 * cleared / first_pass, logins])
+    report.add("each-changed", f"{count:,} items that are done: with --changed; and --clear",
+               ["store", "x without --changed", "--clear, ms", "% of the first pass", "logins to PostgreSQL"], rows)
+
+
 def shared_items(bench, report, calls, database):
     count, work = 16 if bench.quick else 160, ["-P2", "-c", "sleep 0.5"]
     rows = [[store, seconds(bench, count, *call, "shared", *work, calls=4)] for store, call in calls.items()]
@@ -90,9 +109,10 @@ def shared_items(bench, report, calls, database):
 
 
 def each(bench, report):
-    with postgres_server(bench, max_connections=100) as database:
+    with postgres_server(bench, max_connections=100, log_connections=1) as database:
         urls = {"local": f"local:{bench.directory}/items", "Redis": bench.server.url, "PostgreSQL": database.url}
         calls = {store: [bench.klock, "each", "-q", "--url", url] for store, url in urls.items()}
         new_items(bench, report, calls)
         shared_items(bench, report, calls, database)
         done_items(bench, report, calls)
+        changed_and_cleared_items(bench, report, calls, database)

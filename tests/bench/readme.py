@@ -92,6 +92,9 @@ FIGURES = {
     "that rate against `parallel --resume`": Figure("each-done", "", "x parallel", " x"),
     "`each`, 100,000 items that are done": Figure("each-done", "", "x time for ten times", " x the time of 10,000"),
     "memory for those": Figure("each-done", "", "MiB", " MiB"),
+    "`each --changed`, 10,000 items that are done": Figure("each-changed", "", "x without --changed", " x the time without"),
+    "`each --clear`, 10,000 items": Figure("each-changed", "", "% of the first pass", " % of the time of their first pass"),
+    "PostgreSQL: logins for that": Figure("each-changed", "SQL", "logins to PostgreSQL"),
     "four calls of `each -P 2` on 160 items of 0.5 s": Figure("each-shared", "", "s", " s"),
     "PostgreSQL: most connections of those calls": Figure("each-connections", "", "connections"),
 }

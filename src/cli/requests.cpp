@@ -64,7 +64,8 @@ Status check_command(const std::string& subcommand, const RunRequest& request) {
   if (!request.shell_command || request.command.empty()) return {};
   if (subcommand == "each")
     return usage_error(
-        R"(-c takes the whole shell command as one word: quote it, and write "$KLOCK_ITEM" for the item)");
+        "-c takes the whole shell command as one word: put it in single quotes, "
+        R"(and write "$KLOCK_ITEM" for the item)");
   std::string all = *request.shell_command;
   for (const std::string& word : request.command) all += " " + word;
   return usage_error("-c takes the whole shell command as one word: klock " + subcommand + " " +
@@ -170,7 +171,8 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   request.clear = is_given(words, "clear") && !request.dry_run;
   const bool has_command = !words.command.empty() || value_of(words, {}, 'c');
   if (request.clear && has_command)
-    return usage_error("--clear runs nothing: leave out the command, and give it in the next call");
+    return usage_error(
+        "--clear runs nothing, and reads its items from standard input: klock each --clear NAME <LIST");
   if (has_command || !(request.dry_run || request.clear)) KLOCK_CHECK(add_job(words, request));
   return request;
 }

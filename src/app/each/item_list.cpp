@@ -38,7 +38,7 @@ std::string_view item_of_line(std::string_view line) {
 Result<std::string> read_list(int fd) {
   if (isatty(fd) == 1)
     return failure(ErrorKind::usage, "the list of items comes from standard input, which is a terminal",
-                   "use a pipe, as in: find in -type f | klock each NAME COMMAND");
+                   "use a pipe or <FILE, as in: find in -type f | klock each ...");
   std::string text;
   std::vector<char> buffer(std::size_t{64} << 10);
   for (;;) {

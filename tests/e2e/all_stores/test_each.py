@@ -228,6 +228,7 @@ def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
     ("klock each $(printf %0121d) echo", 64, "120 bytes"), ("klock each --key k n echo", 64, "--key"),
     ("klock each --max-failures 0 n echo", 64, "above 0"), ("klock each --max-failures 5% n echo", 64, "above 0"),
     ("klock each --clear n echo", 64, "runs nothing"), ("klock each --clear n -c echo", 64, "runs nothing"),
+    ("klock each --clear n in/a.csv", 64, "klock each --clear NAME <LIST"),
     ("klock each --changed --once $(printf %0149d) n echo", 64, "148 bytes")])
 def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
     done = shells.run(on_local, line)

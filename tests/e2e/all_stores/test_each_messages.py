@@ -115,8 +115,13 @@ def test_the_failures_are_stored_even_if_the_dispatcher_is_killed(on_local):
 @pytest.mark.parametrize("words", [["load {}"], ["./bin/load {}"], ["FILE={}", "load"], ["cd", "{}"], ["-c", "load", "{}"]])
 def test_the_advice_for_a_shell_command_offers_no_line_to_copy(on_local, words):
     advice = each.run(on_local, ["a.csv"], *words).err.rpartition(f"({on_local.url}); ")[2]
-    assert "-c" in advice and 'write "$KLOCK_ITEM" for the item' in advice
+    assert "-c" in advice and 'write "$KLOCK_ITEM" for the item' in advice and "in single quotes" in advice
     assert not any(word in advice for word in ("a.csv", "load", "cd"))
+
+
+def test_clear_without_a_list_is_advised_to_use_a_pipe_but_no_command(on_local):
+    (line,) = shown(on_local, "klock each --clear n")
+    assert "use a pipe" in line and "COMMAND" not in line
 
 
 def test_the_advice_for_an_item_that_is_the_program_says_so_and_offers_no_line_with_that_item(on_local):

@@ -60,6 +60,7 @@ constexpr std::string_view k_each_notes =
 each pair of empty braces, or else as its last argument; with -c, write
 "$KLOCK_ITEM". An item that succeeds is marked as done. All calls with the same
 NAME and store share the work, and a later call does only what is left.
+Marks with and without --changed are separate, so give it from the first call.
 
 Exit status:
   0         every item is done, by whichever host

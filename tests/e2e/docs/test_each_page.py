@@ -26,7 +26,7 @@ def effects(kitchen, line, folder):
     """Runs the line in a new folder. Returns whether it has succeeded, what its commands got, and the files that it has made."""
     (folder / "in").mkdir(parents=True)
     (folder / "out").mkdir()
-    items = ["in/a,1.gz", "in/bad,2.gz", "in/$(x);,3.v2.gz"]
+    items = ["in/a,1.gz", "in/bad,2.gz", "in/$(x);,3.v2.gz", "in/c,4,5.gz"]
     for item in items:
         (folder / item).write_bytes(gzip.compress(item.encode() + b"\n"))
     (folder / "list").write_text("".join(item + ("\0" if " -0 " in line else "\n") for item in items))

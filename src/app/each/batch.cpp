@@ -29,7 +29,7 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
   KLOCK_CHECK(states);
   const LockState name = std::move(states->back());
   states->pop_back();
-  return Inspection{{}, *std::move(states), name.pause, name.holders.size() > 1};
+  return Inspection{{}, *std::move(states), name.pause, name.holders.size()};
 }
 
 }  // namespace

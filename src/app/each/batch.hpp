@@ -36,10 +36,10 @@ struct Batch {
 inline constexpr Duration k_batch_idle_time = std::chrono::seconds(1);
 
 struct Inspection {
-  std::vector<ItemState> states;  // one for each item
-  std::vector<LockState> locks;   // likewise; all are free for a user who may not inspect locks
-  std::optional<Pause> pause;     // of NAME
-  bool is_shared = true;          // false: NAME has one holder at most
+  std::vector<ItemState> states;          // one for each item
+  std::vector<LockState> locks;           // likewise; all are free for a user who may not inspect locks
+  std::optional<Pause> pause;             // of NAME
+  std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
 };
 
 // These functions only read, and each request may take --store-timeout. `items` are at most

@@ -8,6 +8,7 @@
 #include "supervise/job.hpp"
 #include "util/command_line.hpp"
 #include "util/exit_status.hpp"
+#include "util/random.hpp"
 #include "util/text/join.hpp"
 
 namespace klock {
@@ -71,7 +72,7 @@ class Dispatcher {
     }
     // A new worker has missed the signals from before its fork, so it gets its item only in the next step.
     if (!workers_.has_idle()) return workers_.add();
-    const std::string_view item = schedule_.start();
+    const std::string_view item = schedule_.start(random_below);
     // The first line of progress must come before anything that the command writes.
     progress_.update(schedule_.counts());
     workers_.start(item);
@@ -106,7 +107,7 @@ class Dispatcher {
       if (found.states[i] == ItemState::running && schedule_.waits_for_others())
         check_overdue(found.locks[i]);
     }
-    schedule_.on_states(found.states, found.is_shared, BootClock::now());
+    schedule_.on_states(found.states, found.calls, BootClock::now());
     if (found.pause) {
       pause_ = found.pause;
       schedule_.halt();

@@ -70,7 +70,8 @@ Items Schedule::items_to_inspect() const {
 }
 
 // Nobody waits for a paused lock, so such an item stays among those that are left.
-void Schedule::on_states(const std::vector<ItemState>& states, bool is_shared, Instant now) {
+void Schedule::on_states(const std::vector<ItemState>& states, std::optional<std::size_t> calls,
+                         Instant now) {
   Items pending;
   for (const ItemState state : states) {
     const std::string_view item = take_first(queue_);
@@ -81,19 +82,26 @@ void Schedule::on_states(const std::vector<ItemState>& states, bool is_shared, I
   queue_.insert(queue_.begin(), pending.begin(), pending.end());
   pending_ = pending.size();
   pending_until_ = now + k_inspection_life;
-  is_shared_ = is_shared;
+  is_shared_ = !calls || *calls > 1;
+  choices_ = calls && is_shared_ ? *calls * std::min(parallel_, k_most_attempts) : 1;
   // The pause counts from the answer, or a slow store would leave no time to hear from the workers.
   if (!is_first_pass_) next_pass_ = now + pauses_.next();
-  // The other calls may be far ahead in the list.
-  window_ = pending.empty() ? std::min(2 * window_, k_items_per_request) : k_least_window;
+  // The other calls may be far ahead in the list. Otherwise they take about `choices_` items between two
+  // of our inspections, and the choice is among the items behind those.
+  window_ = std::clamp(2 * (pending.empty() ? window_ : choices_), k_least_window, k_items_per_request);
   note_end_of_own_items(now);
 }
 
-std::string_view Schedule::start() {
+std::string_view Schedule::start(const std::function<std::uint64_t(std::uint64_t)>& choose) {
+  const std::size_t choices = has_lost_race_ && !tries_first_ ? std::min(choices_, pending_) : 1;
+  const auto chosen = queue_.begin() + static_cast<std::ptrdiff_t>(choices > 1 ? choose(choices) : 0);
+  const std::string_view item = *chosen;
+  queue_.erase(chosen);
+  tries_first_ = false;
   --pending_;
   ++running_;
   ++attempting_;
-  return take_first(queue_);
+  return item;
 }
 
 void Schedule::next_pass(Instant now) {
@@ -111,11 +119,15 @@ void Schedule::on_end(std::string_view item, ItemEnd end, Instant now) {
   if (end == ItemEnd::failed) ++failed_;
   if (has_most_failures()) halt();
   if (end == ItemEnd::busy) passed_over_.push_back(item);
-  if (end == ItemEnd::untried) queue_.push_front(item);
+  if (end == ItemEnd::untried) queue_.insert(std::ranges::lower_bound(queue_, item, is_earlier_item), item);
+  const bool is_lost_race = end == ItemEnd::skipped || end == ItemEnd::busy;
+  const bool is_in_vain = is_lost_race || end == ItemEnd::paused || end == ItemEnd::untried;
+  has_lost_race_ |= is_lost_race;
+  tries_first_ |= !is_in_vain;
   // An attempt in vain costs a guard process, and tells of only one item.
-  if (is_shared_ || end == ItemEnd::skipped || end == ItemEnd::busy || end == ItemEnd::paused ||
-      end == ItemEnd::untried)
-    pending_ = 0;
+  if (is_shared_ || is_in_vain) pending_ = 0;
+  // The others may have finished during a long pause between two passes.
+  if (!is_in_vain && running_ == 0) next_pass_ = now;
   note_end_of_own_items(now);
 }
 

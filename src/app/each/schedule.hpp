@@ -7,6 +7,7 @@
 #include "util/backoff.hpp"
 
 #include <deque>
+#include <functional>
 #include <optional>
 
 namespace klock {
@@ -32,6 +33,11 @@ struct ItemCounts {
 
 // The marks of all items are read first. The items without a mark then go through passes. A pass inspects a
 // few items at a time, starts those that are pending, and leaves those that others run to the next pass.
+//
+// Items start in the list's order until the call loses a race for an item. Calls that all tried the first
+// pending item would be no faster than one call. So from then on the call chooses at random among as many
+// pending items as all calls can try at once. After each end of an item of its own, the call tries the first
+// pending item again, so that no item is left behind.
 class Schedule {
  public:
   struct Step {
@@ -55,9 +61,10 @@ class Schedule {
   Items items_to_read() const;
   void on_marks(const std::vector<bool>& marked);
   Items items_to_inspect() const;
-  // `is_shared` says that other calls may be at work, so that the answer is soon out of date.
-  void on_states(const std::vector<ItemState>& states, bool is_shared, Instant now);
-  std::string_view start();
+  // `calls` is the number of calls at work, including this one; nullopt: this call may not count them.
+  void on_states(const std::vector<ItemState>& states, std::optional<std::size_t> calls, Instant now);
+  // `choose` returns a random number below its argument. It is called only if there is a choice.
+  std::string_view start(const std::function<std::uint64_t(std::uint64_t)>& choose);
   void next_pass(Instant now);
 
   // Each start() is followed by both calls, in this order.
@@ -87,12 +94,15 @@ class Schedule {
   std::size_t pending_ = 0;     // so many at the front of `queue_` were found pending
   Instant pending_until_{};     // after this time they are inspected again
   std::size_t window_;          // how many items the next inspection covers
+  std::size_t choices_ = 1;     // among how many pending items the call may choose after a lost race
   Instant next_request_{};
   Instant next_pass_{};
   Instant limit_ = k_never;
   Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
   bool has_read_marks_ = total_ == 0;
-  bool is_shared_ = false;
+  bool is_shared_ = false;  // other calls may be at work, so an inspection is soon out of date
+  bool has_lost_race_ = false;
+  bool tries_first_ = false;  // an item of our own has ended since the last start
   bool is_first_pass_ = true;
   bool is_last_pass_ = false;
   bool is_halted_ = false;

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""A healthy server that is far away: the end of our own wait is no outage."""
+"""A healthy server that is far away: the end of our own wait is no outage, and the calls of a batch avoid each other."""
 import contextlib
 
 import pytest
-from support import shells
+from support import each, shells
 from support.proc import SLOW, wait_until
 from support.servers import Proxy
 
@@ -71,3 +71,14 @@ def test_a_lock_granted_to_the_last_attempt_is_not_left_behind(make_klock, redis
         client.delete("klock:n")
         assert (waiter.wait(), waiter.out) in ((0, "ran\n"), (75, ""))
         assert not client.exists("klock:n")
+
+
+def test_eight_calls_of_a_batch_lose_few_races_for_its_items(make_klock, redis):
+    with Proxy(redis, 0.05) as proxy:
+        klock = make_klock(proxy.url)
+        calls = [each.start(klock, range(40), "echo") for _ in range(8)]
+        assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 8
+    assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(40))
+    scripts = sum(one["calls"] for name, one in redis.client().info("commandstats").items() if name.startswith("cmdstat_eval"))
+    # An item takes two scripts, and a call about four. Calls that all try the first item lose about seven races for each.
+    assert scripts <= (2 + 3) * 40 + 4 * 8

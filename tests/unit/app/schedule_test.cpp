@@ -18,6 +18,10 @@ Items items_of_letters(std::string_view letters) {
   return items;
 }
 
+std::uint64_t last_choice(std::uint64_t limit) {
+  return limit - 1;
+}
+
 // Follows a Schedule in virtual time. Each letter is an item that takes ten seconds. Capitals fail.
 struct ScheduledCall {
   std::string_view letters;
@@ -51,11 +55,11 @@ struct ScheduledCall {
         std::vector<ItemState> states;
         for (const auto item : schedule.items_to_inspect())
           states.push_back(state(item[0], now.time_since_epoch()));
-        schedule.on_states(states, false, now);
+        schedule.on_states(states, 1, now);
       }
       if (step.kind == Kind::start) {
-        starts +=
-            running.emplace(now + std::chrono::seconds(10), schedule.start())->second[0] + seconds() + ' ';
+        starts += running.emplace(now + std::chrono::seconds(10), schedule.start(last_choice))->second[0] +
+                  seconds() + ' ';
         schedule.on_attempted();
       }
     }
@@ -103,11 +107,54 @@ TEST(Schedule, APausedItemIsLeftWithoutAWait) {
 TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
   Schedule schedule({"a"}, 1, std::nullopt);
   schedule.on_marks({false});
-  schedule.on_states({ItemState::running}, true, {});
+  schedule.on_states({ItemState::running}, 2, {});
   schedule.next_pass({});
   const Instant answered = Instant() + std::chrono::seconds(3);
-  schedule.on_states({ItemState::running}, true, answered);
+  schedule.on_states({ItemState::running}, 2, answered);
   EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
+}
+
+// Starts one item after the other, lets each end as `ends` says, and returns their letters.
+std::string starts_with_ends(std::optional<std::size_t> calls, const std::vector<ItemEnd>& ends) {
+  Schedule schedule(items_of_letters("abcdefghijklmnopqrstuvwxyz"), 2, std::nullopt);
+  schedule.on_marks(std::vector<bool>(26));
+  std::string starts;
+  for (const ItemEnd end : ends) {
+    schedule.on_states(std::vector(schedule.items_to_inspect().size(), ItemState::pending), calls, {});
+    const std::string_view item = schedule.start(last_choice);
+    schedule.on_attempted();
+    schedule.on_end(item, end, {});
+    starts += item;
+  }
+  return starts;
+}
+
+TEST(Schedule, AfterALostRaceACallChoosesAmongAllSlotsAndAfterItsOwnItemTriesTheFirst) {
+  using enum ItemEnd;
+  EXPECT_EQ(starts_with_ends(3, {done, paused, busy, skipped, failed, busy, done, done}), "abcijdle");
+}
+
+TEST(Schedule, ACallThatIsAloneOrMayNotCountKeepsTheOrderAfterALostRace) {
+  using enum ItemEnd;
+  EXPECT_EQ(starts_with_ends(1, {busy, skipped, done}), "abc");
+  EXPECT_EQ(starts_with_ends(std::nullopt, {busy, skipped, done}), "abc");
+}
+
+TEST(Schedule, AChosenItemThatWasNotTriedReturnsToItsPlace) {
+  using enum ItemEnd;
+  EXPECT_EQ(starts_with_ends(3, {busy, untried, done, done}), "aggb");
+}
+
+TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
+  Schedule schedule(items_of_letters("ab"), 2, std::nullopt);
+  schedule.on_marks({false, false});
+  schedule.on_states({ItemState::running, ItemState::pending}, 2, {});
+  const std::string_view own = schedule.start(last_choice);
+  schedule.on_attempted();
+  schedule.put_off_next_pass(Instant() + std::chrono::seconds(10));
+  EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::wait);
+  schedule.on_end(own, ItemEnd::done, {});
+  EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::next_pass);
 }
 
 TEST(Schedule, ACallThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
@@ -162,12 +209,12 @@ class SeededCall {
       states.push_back(one_in(4) ? ItemState::running : one_in(20) ? ItemState::done : ItemState::pending);
       if (states.back() == ItemState::done) ends_[item.data()] = ItemEnd::skipped;
     }
-    schedule_.on_states(states, one_in(2), now_);
+    schedule_.on_states(states, one_in(4) ? std::nullopt : std::optional(1 + random_() % 3), now_);
   }
 
   void start() {
     EXPECT_FALSE(has_most_failures());
-    const std::string_view item = schedule_.start();
+    const std::string_view item = schedule_.start([this](std::uint64_t limit) { return random_() % limit; });
     EXPECT_FALSE(ends_.contains(item.data())) << "an item has a second turn";
     running_.emplace(now_ + Milliseconds(random_() % 1000), item);
     EXPECT_LE(running_.size(), parallel_);

@@ -114,7 +114,7 @@ class Dispatcher {
     }
     const bool has_work = std::ranges::count(found.states, ItemState::pending) > 0;
     if (!has_work) on_store_works();
-    idle_inspections_ = !has_work && schedule_.waits_for_others() ? idle_inspections_ + 1 : 0;
+    idle_inspections_ = !has_work && !schedule_.is_first_pass() ? idle_inspections_ + 1 : 0;
     if (idle_inspections_ > k_eager_inspections)
       schedule_.put_off_next_pass(connection_->rest(context_.deadline(), interrupt_));
     else

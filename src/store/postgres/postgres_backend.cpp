@@ -55,8 +55,12 @@ std::size_t PostgresBackend::kept_connections() const {
 
 // A pooler in session mode does not tell that others wait for our session. Among them may be the holder, or
 // its job.
+Instant PostgresBackend::end_of_turn() const {
+  return database().is_pooled() ? database().connected_at() + k_pooled_turn : k_never;
+}
+
 bool PostgresBackend::is_crowded(Limits limits) {
-  if (database().is_pooled()) return BootClock::now() >= database().connected_at() + k_pooled_turn;
+  if (database().is_pooled()) return BootClock::now() >= end_of_turn();
   return database().count_sessions(limits) > kept_connections();
 }
 

@@ -30,6 +30,7 @@ class PostgresBackend final : public rules::Backend {
   std::size_t kept_connections() const override;
   bool is_crowded(Limits limits) override;
   bool is_crowded_by_holders(Limits limits) override;
+  Instant end_of_turn() const override;
   void finish(Limits limits) override;
 
   // Like is_crowded(), for a process that polls a lock without standing in its queue.

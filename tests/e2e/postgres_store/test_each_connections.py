@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The workers of `klock each` keep their connections from item to item, as far as the budget allows."""
 import pytest
-from support import each
+from support import each, shells
 from support.each import GATED, await_output
 from support.proc import holds_for, wait_until
 from support.runner import let_go
@@ -61,3 +61,13 @@ def test_behind_a_pooler_two_calls_do_each_item_once(on_pgbouncer):
     calls = [each.start(on_pgbouncer, range(40), "-P2", "echo") for _ in range(2)]
     assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 2
     assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(40))
+
+
+@pytest.mark.deep
+def test_more_items_run_at_once_than_a_pooler_has_sessions_and_may_use_the_pool(make_klock, make_pgbouncer, postgres):
+    pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 5})
+    klock, items = make_klock(pooler.url), "abcdefgh"
+    call = each.start(klock, items, "-P8", "--store-timeout", "30", "-c", GATED + f"; psql -Atq {pooler.url} -c 'SELECT' >/dev/null")
+    await_output(call, items)
+    assert shells.run(klock, "touch " + " ".join(items)).status == 0
+    assert (call.wait(30), call.err) == (0, "")

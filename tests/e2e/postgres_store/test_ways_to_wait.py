@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""Whatever a process waits for, it keeps a connection only within the budget, and replaces one that has gone silent."""
+"""Whatever a process waits for, it keeps to the budget of connections and logins, and replaces a silent connection."""
+import math
+import time
 from typing import NamedTuple
 
 import pytest
@@ -10,6 +12,9 @@ from support.servers import Firewall
 LIMIT, WAITERS = 12, 8
 KEPT = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND now() - backend_start > '500ms'"
 OLD_SPELLING = "cafe\u0301"
+UNTIL_OPEN = "until test -e open; do sleep 0.2; done"
+# PgBouncer then has a session of the server exactly while it has a client.
+SESSION_MODE = {"pool_mode": "session", "default_pool_size": LIMIT, "server_lifetime": 0}
 
 
 class Way(NamedTuple):
@@ -17,6 +22,9 @@ class Way(NamedTuple):
     block: str
     wait: str
     unblock: str = ":"
+    waiters: int = WAITERS  # so many shells run the line `wait`
+    kept: int = LIMIT // 3
+    pooled: bool = False
 
 
 def behind_hold(wait, name="n"):
@@ -51,6 +59,13 @@ WAYS = {
     "old key": behind_hold(f"klock run {OLD_SPELLING} true", f"--key klock:{OLD_SPELLING} n"),
     "stop": Way("klock run --ttl 1h -k 10m n -c 'trap \"\" TERM; echo up; cat'", "klock force-release --yes -w 1h n"),
     "log": behind_hold("exec 3< <(klock log -f n); grep -q forced <&3 && kill $!"),
+    # Calls and items are holders, which may keep two thirds of the limit.
+    "each with a running item": Way("klock acquire --for 1h n:a",
+                                    f"printf '%s\\n' a own$$ | klock each -P2 n -c '{UNTIL_OPEN}'",
+                                    "touch open; klock force-release --yes n:a", kept=2 * LIMIT // 3),
+    # Only the call keeps its session. An item notices the stop request although its lease is an hour.
+    "items behind a pooler": Way("echo up", f"seq {WAITERS} | klock each -P{WAITERS} --ttl 1h n -c 'exec sleep 1000'; test $? = 123",
+                                 f"seq {WAITERS} | xargs -P0 -I% klock force-release --yes -w 15 n:%", waiters=1, kept=1, pooled=True),
 }
 
 
@@ -63,29 +78,32 @@ def logins(server):
     return server.log().count("connection authorized: user=app")
 
 
-def await_budget(server):
-    wait_until(lambda: holds_for(lambda: int(server.psql(KEPT)) <= LIMIT // 3, 1.5), timeout=10, what="few stay connected")
+def keeps_budget(server, way):
+    """A waiter without a connection looks at most every 750 ms."""
+    begun, before = time.monotonic(), logins(server)
+    return (holds_for(lambda: int(server.psql(KEPT)) <= way.kept, 2) and
+            logins(server) - before <= WAITERS * math.ceil((time.monotonic() - begun) / 0.75))
 
 
 @pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
-def test_waiters_keep_the_budget_and_outlive_silent_connections(on_postgres, postgres, way):
+def test_waiters_keep_the_budget_and_outlive_silent_connections(on_postgres, postgres, make_pgbouncer, way):
     assert on_postgres.run("run", "first", "true").status == 0
     postgres.psql(f"ALTER ROLE app CONNECTION LIMIT {LIMIT}")
     blocker = shells.start(on_postgres, way.block)
     wait_until(lambda: blocker.out, what="the way is blocked")
-    with Firewall(postgres.port) as firewall:
+    with Firewall((make_pgbouncer(postgres, SESSION_MODE) if way.pooled else postgres).port) as firewall:
         env = {"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{firewall.port}")}
         before = logins(postgres)
-        waiters = [shells.start(on_postgres, way.wait, env=env) for _ in range(WAITERS)]
+        waiters = [shells.start(on_postgres, way.wait, env=env) for _ in range(way.waiters)]
         wait_until(lambda: logins(postgres) >= before + WAITERS, what="all have asked")
-        await_budget(postgres)
-        assert [waiter.status for waiter in waiters] == [None] * WAITERS
+        wait_until(lambda: keeps_budget(postgres, way), timeout=15, what="few stay connected, and they seldom log in")
+        assert [waiter.status for waiter in waiters] == [None] * way.waiters
 
         postgres.psql("ALTER ROLE app CONNECTION LIMIT -1")  # the server keeps the sessions that the firewall forgets
         firewall.forget_connections()
         blocker.popen.stdin.close()
         assert shells.run(on_postgres, way.unblock).status == 0
-        assert [waiter.wait(40) for waiter in waiters] == [0] * WAITERS
+        assert [waiter.wait(40) for waiter in waiters] == [0] * way.waiters
         wait_until(lambda: not shells.keepers(on_postgres), what="the keepers have released")
 
 

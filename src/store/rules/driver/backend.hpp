@@ -79,6 +79,9 @@ class Backend {
   // Likewise for a holder, which gives up its connection only if the holders of many locks would fill the
   // store.
   virtual bool is_crowded_by_holders(Limits limits) = 0;
+  // If the store cannot tell whether others wait for our connection: the time from which it counts as
+  // crowded. Known after a read.
+  virtual Instant end_of_turn() const { return k_never; }
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;

@@ -170,9 +170,13 @@ Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
   if (is_crowded_ == true || caller_.memory.other_holders >= backend_->kept_connections())
     return sleep_as_holder(until, interrupt);
-  auto wake = wait_as_holder(until, interrupt);
+  // The items of a batch can be more than a pooler has sessions.
+  const Instant end_of_turn = caller_.claim.in_series ? backend_->end_of_turn() : k_never;
+  auto wake = wait_as_holder(std::min(until, end_of_turn), interrupt);
   if (!wake && is_raised(interrupt)) return Wake::interrupted;
-  return wake;
+  if (BootClock::now() < end_of_turn) return wake;
+  is_crowded_ = true;
+  return wake && *wake == Wake::timeout ? sleep_as_holder(until, interrupt) : wake;
 }
 
 // This holder hears of a stop request at its next renewal. Holders that have started together would all log

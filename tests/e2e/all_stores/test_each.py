@@ -195,6 +195,19 @@ def test_a_batch_removes_the_files_of_expired_marks(on_local, local_directory):
     wait_until(is_removed, timeout=60, what="an item has cleaned up")
 
 
+def test_a_run_removes_a_thousand_expired_marks_and_leaves_the_rest_to_later_runs(on_local, local_directory):
+    assert each.run(on_local, "a", "--once-ttl", "1ms", "true").status == 0
+    (mark,) = local_directory.glob("klock:n:a*.once")
+    for number in range(2499):
+        mark.with_name(mark.name.replace("n:a", f"n:a{number}")).hardlink_to(mark)
+
+    def marks_after_a_run(key):
+        assert on_local.run("run", "--once", key, "other", "true").status == 0
+        return len(list(local_directory.glob("klock:n:a*.once")))
+
+    assert [marks_after_a_run(key) for key in "123"] == [1500, pytest.approx(500, abs=1), 0]
+
+
 def test_a_paused_item_is_left_and_the_others_are_done(on_local):
     pause(on_local, "n:a")
     done = each.run(on_local, "ab", "echo")

@@ -8,10 +8,14 @@
 
 namespace klock {
 
-// On average the cost does not grow with the directory: a call stops after a few files that are still needed,
-// and only an occasional call checks all files. `collect_garbage` is called for each name that `is_ours`
-// accepts, and returns whether it has removed the file. `in_series` leaves out all but the occasional calls,
-// as the others would check the same files again and again. Best effort.
+// The caller may hold a lock, which others then wait for.
+inline constexpr int k_most_checked_files = 1000;
+
+// Calls `collect_garbage` for at most k_most_checked_files names that `is_ours` accepts; that function
+// returns whether it has removed the file. Most calls choose among the directory's first files, and stop once
+// they have kept a few more than they have removed. An occasional call is thorough: it reads all names, and
+// checks a full sample. `in_series` leaves out all but the thorough calls, as the others would check the same
+// files again and again. Best effort.
 void collect_some_garbage(const std::string& directory, bool (*is_ours)(std::string_view name),
                           const std::function<bool(const std::string& name)>& collect_garbage,
                           bool in_series = false);

@@ -15,6 +15,7 @@ HERE = pathlib.Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "e2e"), str(HERE.parent / "support")]
 import costs  # noqa: E402
 import each_items  # noqa: E402
+import expired_marks  # noqa: E402
 import growth  # noqa: E402
 import guest  # noqa: E402
 import job_records  # noqa: E402
@@ -26,6 +27,7 @@ import readme  # noqa: E402
 import recovery  # noqa: E402
 import report  # noqa: E402
 import server_time  # noqa: E402
+import several_calls  # noqa: E402
 import standing  # noqa: E402
 import stores  # noqa: E402
 import turns  # noqa: E402
@@ -36,7 +38,7 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
             "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
             "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
-            "each": each_items.each}
+            "each": each_items.each, "calls": several_calls.several_calls, "marks": expired_marks.expired_marks}
 
 
 def parse():
@@ -49,14 +51,16 @@ def parse():
                         help="measure the table of tests/bench/README.md, and print it, or put it into FILE")
     parser.add_argument("--ratios", action="store_true", help="measure only the ratios of that table")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
-    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios: measure that klock too, in turns with ours")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, calls and marks: measure that klock too")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
     if (options.readme and (options.no_peers or options.ratios)) or (options.measures and (options.readme or options.ratios)):
         parser.error("--readme and --ratios choose what is measured")
-    if (options.beside or options.runs != 1) and not (options.ratios or options.readme):
-        parser.error("--runs and --beside need --ratios or --readme")
+    if options.runs != 1 and not (options.ratios or options.readme):
+        parser.error("--runs needs --ratios or --readme")
+    if options.beside and not {"calls", "marks"}.issuperset(options.measures):
+        parser.error("--beside goes only with the ratios, calls and marks")
     if not options.ratios and "each" in (options.measures or MEASURES) and not each_items.has_gnu_parallel():
         parser.error("the measure each needs GNU parallel (Debian: parallel)")
     if not os.access(options.klock, os.X_OK):
@@ -67,7 +71,7 @@ def parse():
 @contextlib.contextmanager
 def new_bench(options: argparse.Namespace) -> Iterator[Bench]:
     with tempfile.TemporaryDirectory(prefix="klock-bench-") as directory:
-        bench = Bench(options.klock, options.quick, directory, with_peers=not options.no_peers)
+        bench = Bench(options.klock, options.quick, directory, with_peers=not options.no_peers, former=options.beside)
         try:
             yield bench
         finally:
@@ -75,11 +79,10 @@ def new_bench(options: argparse.Namespace) -> Iterator[Bench]:
 
 
 def measure_ratios(options: argparse.Namespace, figures: report.Report) -> None:
-    binaries = {ratios.KLOCK: options.klock} | ({ratios.FORMER: options.beside} if options.beside else {})
     found = []
     for _ in range(options.runs):
         with new_bench(options) as bench:
-            found += ratios.Run(bench, binaries).measure()
+            found += ratios.Run(bench).measure()
     ratios.add_table(figures, found, options.runs)
 
 

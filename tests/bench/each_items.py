@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`klock each` beside GNU parallel, with xargs as the floor."""
+"""`klock each` beside GNU parallel, make and rush, with xargs as the floor."""
 import statistics
 import subprocess
 import time
@@ -8,7 +8,8 @@ from setups import postgres_server
 from support.proc import descendants, memory_of
 
 SHELLS = ("bash", "dash")  # GNU parallel starts its caller's shell for each item
-SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'klock'"
+PEERS = (*(f"parallel, {shell}" for shell in SHELLS), "make", "rush")
+MAKEFILE = "all: $(addprefix $(STAMPS)/,$(file <$(LIST)))\n$(STAMPS)/%:\n\ttrue $* && touch $@\n"
 
 
 def has_gnu_parallel():
@@ -16,19 +17,27 @@ def has_gnu_parallel():
     return "GNU" in subprocess.getoutput("parallel --version")
 
 
-def start(bench, count, *argv):
-    items = bench.directory / f"items{count}"
-    if not items.exists():
-        items.write_text("".join(f"in/orders-{number:06}.csv\n" for number in range(count)), encoding="ascii")
-    with open(items, "rb") as lines:
-        bench.started.append(subprocess.Popen(argv, stdin=lines, stdout=subprocess.DEVNULL,
-                                              env={**bench.env, "PARALLEL_SHELL": "/bin/sh"}, cwd=bench.directory))
+def list_file(bench, items):
+    """`items`: the lines of a list, or how many names of files it has."""
+    path = bench.directory / (f"items{items}" if isinstance(items, int) else f"list{hash(tuple(items))}")
+    if not path.exists():
+        lines = (f"in/orders-{number:06}.csv" for number in range(items)) if isinstance(items, int) else items
+        path.write_text("".join(f"{line}\n" for line in lines), encoding="ascii")
+    return path
+
+
+def start(bench, items, *argv):
+    with open(list_file(bench, items), "rb") as lines:
+        # rush names each item that it skips.
+        bench.started.append(subprocess.Popen(argv, stdin=lines, stdout=subprocess.DEVNULL, env=bench.env, cwd=bench.directory,
+                                              stderr=subprocess.DEVNULL if argv[0] == "rush" else None))
     return bench.started[-1]
 
 
-def seconds(bench, count, *argv, calls=1):
+def seconds(bench, items, *argv, calls=1):
+    list_file(bench, items)
     begun = time.monotonic()
-    assert [call.wait() for call in [start(bench, count, *argv) for _ in range(calls)]] == [0] * calls, argv
+    assert [call.wait() for call in [start(bench, items, *argv) for _ in range(calls)]] == [0] * calls, argv
     return time.monotonic() - begun
 
 
@@ -53,32 +62,49 @@ def median_ratio(these, those):
     return statistics.median(this / that for this, that in zip(these, those))
 
 
-def new_items(bench, report, calls):
+def peers(bench, batch, count, width):
+    """{tool: line} of the other tools that resume a list. Each line runs `true` for the items that it has not done yet."""
+    (bench.directory / batch / "in").mkdir(parents=True)
+    lines = {f"parallel, {shell}": ["env", f"PARALLEL_SHELL=/bin/{shell}", "parallel", f"-j{width}", "--resume", "--joblog",
+                                    f"{batch}/{shell}.log", "true"] for shell in SHELLS}
+    lines["make"] = ["make", "-rs", f"-j{width}", f"LIST={list_file(bench, count)}", f"STAMPS={batch}"]
+    # Debian's rush is another program.
+    if "shenwei356" in subprocess.getoutput("rush --help"):
+        lines["rush"] = ["rush", "-j", str(width), "--continue", "--succ-cmd-file", f"{batch}/rush.log", "true {}"]
+    return lines
+
+
+def ratios_to_peers(times, tool):
+    return [median_ratio(times[peer], times[tool]) if peer in times else "-" for peer in PEERS]
+
+
+def new_items(bench, report, calls, width):
     count, times = 100 if bench.quick else 1000, {}
     for number in range(5):
-        tools = {**{store: [*call, f"new{number}"] for store, call in calls.items()},
-                 **{f"parallel, {shell}": ["env", f"PARALLEL_SHELL=/bin/{shell}", "parallel", "-j1", "--joblog", "new.log"]
-                    for shell in SHELLS}, "xargs": ["xargs", "-n1"]}
+        batch = f"new{width}-{number}"
+        tools = {**{store: [*call, f"-P{width}", batch, "true"] for store, call in calls.items()},
+                 **peers(bench, batch, count, width), "xargs": ["xargs", "-n1", f"-P{width}", "true"]}
         for tool, argv in tools.items():
-            times.setdefault(tool, []).append(seconds(bench, count, *argv, "true"))
-    rows = [[tool, count / statistics.median(own), *(median_ratio(times[f"parallel, {shell}"], own) for shell in SHELLS)]
-            for tool, own in times.items()]
-    report.add("each-new", f"{count:,} items of true, one at a time", ["tool", "items/s", *(f"x {shell}" for shell in SHELLS)], rows)
+            times.setdefault(tool, []).append(seconds(bench, count, *argv))
+    report.add(f"each-new-{width}", f"{count:,} items of true, {width} at a time", ["tool", "items/s", *(f"x {peer}" for peer in PEERS)],
+               [[tool, count / statistics.median(own), *ratios_to_peers(times, tool)] for tool, own in times.items()])
 
 
 def done_items(bench, report, calls):
     count, rows = 1000 if bench.quick else 10_000, []
-    resume = ["parallel", "--resume", "--joblog", "done.log", "true"]
-    seconds(bench, count, *resume)
+    theirs = peers(bench, "done", count, 4)
+    for argv in theirs.values():
+        seconds(bench, count, *argv)
     for store, call in calls.items():
-        argv = [*call, "-P4", "done", "true"]
-        rate = 10 * count / seconds(bench, 10 * count, *argv)
-        theirs, few, many = zip(*([seconds(bench, count, *resume), seconds(bench, count, *argv), seconds(bench, 10 * count, *argv)]
-                                  for _ in range(5)))
-        rows.append([store, rate, statistics.median(few) * 1e3, median_ratio(theirs, few), median_ratio(many, few),
-                     peak_mib(start(bench, 10 * count, *argv))])
+        argv, times = [*call, "-P4", "done", "true"], {}
+        seconds(bench, 10 * count, *argv)
+        for _ in range(5):
+            for tool, line in {**theirs, "few": argv, "many": argv}.items():
+                times.setdefault(tool, []).append(seconds(bench, 10 * count if tool == "many" else count, *line))
+        rows.append([store, statistics.median(times["few"]) * 1e3, *ratios_to_peers(times, "few"),
+                     median_ratio(times["many"], times["few"]), peak_mib(start(bench, 10 * count, *argv))])
     report.add("each-done", f"{count:,} items that are done, and ten times as many",
-               ["store", "new items/s with -P 4", "ms", "x parallel", "x time for ten times", "MiB"], rows)
+               ["store", "ms", *(f"x {peer}" for peer in PEERS), "x time for ten times", "MiB"], rows)
 
 
 def changed_and_cleared_items(bench, report, calls, database):
@@ -99,20 +125,15 @@ def changed_and_cleared_items(bench, report, calls, database):
                ["store", "x without --changed", "--clear, ms", "% of the first pass", "logins to PostgreSQL"], rows)
 
 
-def shared_items(bench, report, calls, database):
-    count, work = 16 if bench.quick else 160, ["-P2", "-c", "sleep 0.5"]
-    rows = [[store, seconds(bench, count, *call, "shared", *work, calls=4)] for store, call in calls.items()]
-    report.add("each-shared", f"four calls with -P 2 on {count} items of 0.5 s", ["store", "s"], rows)
-    started = [start(bench, count, *calls["PostgreSQL"], "counted", *work) for _ in range(4)]
-    report.add("each-connections", "the same", ["store", "connections"],
-               [["PostgreSQL", highest(started, lambda: int(database.psql(SESSIONS)))]])
+def urls_of(bench, database):
+    return {"local": f"local:{bench.directory}/items", "Redis": bench.server.url, "PostgreSQL": database.url}
 
 
 def each(bench, report):
+    (bench.directory / "Makefile").write_text(MAKEFILE, encoding="ascii")
     with postgres_server(bench, max_connections=100, log_connections=1) as database:
-        urls = {"local": f"local:{bench.directory}/items", "Redis": bench.server.url, "PostgreSQL": database.url}
-        calls = {store: [bench.klock, "each", "-q", "--url", url] for store, url in urls.items()}
-        new_items(bench, report, calls)
-        shared_items(bench, report, calls, database)
+        calls = {store: [bench.klock, "each", "-q", "--url", url] for store, url in urls_of(bench, database).items()}
+        for width in 1, 4:
+            new_items(bench, report, calls, width)
         done_items(bench, report, calls)
         changed_and_cleared_items(bench, report, calls, database)

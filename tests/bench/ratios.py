@@ -15,10 +15,9 @@ from queues import Queue
 from readme import HEAD, RATIOS
 from report import Report, text
 from server_time import server_times
-from tools import Bench, Tool
+from tools import FORMER, KLOCK, Bench, Tool
 from turns import compete
 
-KLOCK, FORMER = "klock", "former binary"
 TRUE = shutil.which("true")
 
 
@@ -35,14 +34,10 @@ def median_ratio(values: list[float], bases: list[float]) -> float:
 
 
 class Run:
-    """One measurement of all rows. `binaries`: {KLOCK or FORMER: path}."""
+    """One measurement of all rows."""
 
-    def __init__(self, bench: Bench, binaries: dict[str, str]) -> None:
-        self.bench, self.klocks = bench, {}
-        # The same bytes start slower or faster, depending on how their file got into memory. So each is a fresh copy.
-        for number, (who, path) in enumerate(binaries.items()):
-            (place := bench.directory / f"binary{number}").mkdir()
-            self.klocks[who] = shutil.copy(path, place / "klock")
+    def __init__(self, bench: Bench) -> None:
+        self.bench, self.klocks = bench, bench.binaries
         self.flock = {("flock", KLOCK): bench.tools["flock"]}
 
     def count(self, full: int) -> int:

@@ -13,7 +13,7 @@ from report import text as number
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs", "each")
+MEASURES = ("idle", "recovery", "latency", "keeper", "guest", "jobs", "each", "calls", "marks")
 HEAD = ("what", "figure")
 
 
@@ -66,6 +66,7 @@ class Figure(NamedTuple):
         return "; ".join(number(row[self.column]) for row in rows) + self.unit if rows else "-"
 
 
+STORES, OTHERS = "local|Redis|SQL", "parallel|make|rush|xargs"
 FIGURES = {
     "memory on Redis: a holder with its guard; a waiter": Figure("idle", "klock redis", "PSS MiB", " MiB"),
     "processor time in an idle minute on Redis: a holder; a waiter": Figure("idle", "klock redis", "CPU ms/min", " ms"),
@@ -85,18 +86,36 @@ FIGURES = {
     "PostgreSQL: rows in `pg_stat_statements`": Figure("guest", "^rows in", "figure"),
     "`klock jobs` with 1,000 jobs: Redis; local; PostgreSQL": Figure("jobs", "", "ratio", " x 100 jobs"),
     "the same with a run that has died": Figure("jobs", "", "a dead run, ms more", " ms more"),
-    "`each`, 1,000 items of `true`, a second: local; Redis; PostgreSQL; parallel from bash; from dash; xargs": Figure("each-new", "", "items/s"),
-    "that rate against `parallel --joblog` from bash: local; Redis; PostgreSQL": Figure("each-new", "local|Redis|SQL", "x bash", " x"),
-    "the same from dash": Figure("each-new", "local|Redis|SQL", "x dash", " x"),
-    "`each`, 10,000 items that are done, likewise": Figure("each-done", "", "ms", " ms"),
-    "that rate against `parallel --resume`": Figure("each-done", "", "x parallel", " x"),
+    "`each`, 1,000 items of `true`, a second: local; Redis; PostgreSQL": Figure("each-new-1", STORES, "items/s"),
+    "the same for: parallel from bash; from dash; make; rush; xargs": Figure("each-new-1", OTHERS, "items/s"),
+    "`each`, that rate against `parallel --joblog` from bash": Figure("each-new-1", STORES, "x parallel, bash", " x"),
+    "the same from dash": Figure("each-new-1", STORES, "x parallel, dash", " x"),
+    "`each`, that rate against `make`": Figure("each-new-1", STORES, "x make", " x"),
+    "`each`, that rate against `rush --continue`": Figure("each-new-1", STORES, "x rush", " x"),
+    "`each -P 4`, the rate against `make -j4`": Figure("each-new-4", STORES, "x make", " x"),
+    "`each -P 4`, the rate against `rush -j 4 --continue`": Figure("each-new-4", STORES, "x rush", " x"),
+    "`each`, 10,000 items that are done": Figure("each-done", "", "ms", " ms"),
+    "that rate against `parallel --resume`": Figure("each-done", "", "x parallel, dash", " x"),
+    "that rate against `make`": Figure("each-done", "", "x make", " x"),
+    "that rate against `rush --continue`": Figure("each-done", "", "x rush", " x"),
     "`each`, 100,000 items that are done": Figure("each-done", "", "x time for ten times", " x the time of 10,000"),
     "memory for those": Figure("each-done", "", "MiB", " MiB"),
     "`each --changed`, 10,000 items that are done": Figure("each-changed", "", "x without --changed", " x the time without"),
     "`each --clear`, 10,000 items": Figure("each-changed", "", "% of the first pass", " % of the time of their first pass"),
     "PostgreSQL: logins for that": Figure("each-changed", "SQL", "logins to PostgreSQL"),
-    "four calls of `each -P 2` on 160 items of 0.5 s": Figure("each-shared", "", "s", " s"),
-    "PostgreSQL: most connections of those calls": Figure("each-connections", "", "connections"),
+    "`each -P 2` on 160 items of 0.5 s, one call": Figure("calls-near", "^klock", "calls: 1", " s"),
+    "the same, four calls": Figure("calls-near", "^klock", "calls: 4", " s"),
+    "the same, twenty calls": Figure("calls-near", "^klock", "calls: 20", " s"),
+    "PostgreSQL: most connections of those four calls": Figure("calls-connections", "", "connections"),
+    "200 items of `true` on a Redis 100 ms away, one call": Figure("calls-distant", "^klock", "1 call, s", " s"),
+    "the rate of four calls there": Figure("calls-distant", "^klock", "4 calls, x", " x one call"),
+    "the rate of twenty calls there": Figure("calls-distant", "^klock", "20 calls, x", " x one call"),
+    "lost races for an item, eight calls on a Redis 50 ms away": Figure("calls-distant", "^klock", "lost races an item"),
+    "PostgreSQL: twenty calls with `-P 4` on 160 items of 10 to 30 s, the ideal time": Figure("calls-crowded", "^klock", "% of that is ideal", " % of the real time"),
+    "PostgreSQL: logins for each of those items": Figure("calls-crowded", "^klock", "logins an item"),
+    "a crowded PostgreSQL: logins a second of a call with a running item and a free slot": Figure("calls-idle", "^klock", "a call"),
+    "the same for `wait`": Figure("calls-idle", "^klock", "klock wait"),
+    "`run --once` beside 100,000 expired local marks, the slowest of 100": Figure("marks", "^klock", "slowest ms", " ms"),
 }
 
 

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 from collections.abc import Callable
@@ -18,12 +19,20 @@ Tool = Callable[[str], list[str]]
 # Those that are measured everywhere, with many samples; the peers, which are slow, get fewer.
 MAIN = ["flock", "klock redis", "klock local"]
 
+KLOCK, FORMER = "klock", "former binary"
+
 
 class Bench:
-    """`tools`: {name: tool}; `X NAME COMMAND...`: tool(name) is what stands before the command."""
+    """`tools`: {name: tool}; `X NAME COMMAND...`: tool(name) is what stands before the command.
+    `binaries`: {KLOCK: path}, and FORMER if there is a binary to compare with."""
 
-    def __init__(self, klock, quick, directory, with_peers=True):
+    def __init__(self, klock, quick, directory, with_peers=True, former=None):
         self.quick, self.directory, self.klock = quick, pathlib.Path(directory), klock
+        self.binaries = {}
+        # The same bytes start slower or faster, depending on how their file got into memory. So each is a fresh copy.
+        for number, (who, path) in enumerate(({KLOCK: klock} | ({FORMER: former} if former else {})).items()):
+            (place := self.directory / f"binary{number}").mkdir()
+            self.binaries[who] = str(shutil.copy(path, place / "klock"))
         self.env = {"PATH": os.environ["PATH"], "HOME": directory, "LANG": "C.UTF-8"}
         self.started = []
         self.helpers = str(self.directory / "helpers")

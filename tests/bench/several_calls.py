@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: MIT
+"""Several calls of `klock each` on one batch: how much faster they are than one call, and what they cost the store."""
+import contextlib
+import heapq
+import itertools
+import random
+import statistics
+import time
+
+from each_items import highest, median_ratio, seconds, start, urls_of
+from latency import Network
+from postgres import Postgres
+from report import Report
+from setups import postgres_server
+from support.proc import wait_until
+from tools import FORMER, KLOCK, Bench
+
+CALLS = (1, 4, 20)
+SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'klock'"
+NAMES = (f"batch{number}" for number in itertools.count())
+
+
+def call(klock: str, url: str) -> list[str]:
+    """The start of a line for a new batch."""
+    return [klock, "each", "-q", "--url", url, next(NAMES)]
+
+
+def lone_call(bench: Bench, report: Report, urls: dict[str, str]) -> None:
+    rows = []
+    for store, url in urls.items():
+        times: dict[str, list[float]] = {who: [] for who in bench.binaries}
+        for number in range(4 if bench.quick else 40):
+            for who in sorted(times, reverse=number % 2 == 1):
+                times[who].append(seconds(bench, 100, *call(bench.binaries[who], url), "true"))
+        rows.append([store, statistics.median(times[KLOCK]) * 10, median_ratio(times[KLOCK], times[FORMER])])
+    report.add("calls-lone", "one call with 100 items of true", ["store", "ms for an item", f"x {FORMER}"], rows)
+
+
+def near_calls(bench: Bench, report: Report, urls: dict[str, str], database: Postgres) -> None:
+    count, work = 16 if bench.quick else 160, ["-P2", "-c", "sleep 0.5"]
+    rows = [[f"{who}, {store}", *(seconds(bench, count, *call(klock, url), *work, calls=calls) for calls in CALLS)]
+            for who, klock in bench.binaries.items() for store, url in urls.items()]
+    report.add("calls-near", f"seconds for {count} items of 0.5 s, with -P 2", ["store", *(f"calls: {calls}" for calls in CALLS)], rows)
+    line = [*call(bench.klock, database.url), *work]
+    started = [start(bench, count, *line) for _ in range(4)]
+    report.add("calls-connections", "four such calls", ["store", "connections"],
+               [["PostgreSQL", highest(started, lambda: int(database.psql(SESSIONS)))]])
+
+
+def scripts(bench: Bench) -> int:
+    return sum(one["calls"] for name, one in bench.server.client().info("commandstats").items() if name.startswith("cmdstat_eval"))
+
+
+def distant_calls(bench: Bench, report: Report) -> None:
+    count, rows = 20 if bench.quick else 200, []
+    with contextlib.ExitStack() as stack:
+        network = Network(stack)
+        url = f"redis://127.0.0.1:{network.distant(bench.server.port)}"
+        for who, klock in bench.binaries.items():
+            network.round_trip = 0.1
+            one, *more = (seconds(bench, count, *call(klock, url), "true", calls=calls) for calls in CALLS)
+            network.round_trip, before = 0.05, scripts(bench)
+            seconds(bench, count, *call(klock, url), "true", calls=8)
+            # An item and a call each take two scripts. The few renewals of the calls count as lost races.
+            rows.append([who, one, *(one / other for other in more), (scripts(bench) - before - 2 * 8) / count - 2])
+    report.add("calls-distant", f"{count} items of true, on a Redis 100 ms away; for the lost races eight calls, and 50 ms",
+               ["binary", "1 call, s", *(f"{calls} calls, x" for calls in CALLS[1:]), "lost races an item"], rows)
+
+
+def ideal_time(durations: list[float], slots: int) -> float:
+    """Each item starts in the list's order, as soon as a slot is free."""
+    ends = [0.0] * slots
+    for duration in durations:
+        heapq.heapreplace(ends, ends[0] + duration)
+    return max(ends)
+
+
+def logins(database: Postgres) -> int:
+    return database.log().count("connection authorized: user=app")
+
+
+def crowded_calls(bench: Bench, report: Report, database: Postgres) -> None:
+    chance, rows = random.Random(1), []
+    durations = [round(chance.uniform(10, 30) / (10 if bench.quick else 1), 2) for _ in range(160)]
+    items = [f"{number} {duration}" for number, duration in enumerate(durations)]
+    for who, klock in bench.binaries.items():
+        before = logins(database)
+        real = seconds(bench, items, *call(klock, database.url), "-P4", "--ttl", "2m", "-c", "exec sleep ${KLOCK_ITEM#* }", calls=20)
+        rows.append([who, real, 100 * ideal_time(durations, 20 * 4) / real, (logins(database) - before) / len(items)])
+    report.add("calls-crowded", "20 calls with -P 4 and --ttl 2m on PostgreSQL, 160 items of 10 to 30 s",
+               ["binary", "s", "% of that is ideal", "logins an item"], rows)
+
+
+def idle_calls(bench: Bench, report: Report, database: Postgres) -> None:
+    """A call's figure includes its renewals. The waiters then join the calls, and their figure is the increase."""
+    def login_rate() -> float:
+        time.sleep(2 if bench.quick else 15)
+        begun, before = time.monotonic(), logins(database)
+        time.sleep(2 if bench.quick else 20)
+        return (logins(database) - before) / (time.monotonic() - begun) / 20
+
+    rows = []
+    for who, klock in bench.binaries.items():
+        line, started = call(klock, database.url), []
+        for count in range(1, 21):
+            sign = bench.directory / f"{line[-1]}-{count}"
+            started.append(start(bench, count, *line, "-P2", "--ttl", "10m", "-c", f"touch {sign}; exec sleep 1000"))
+            wait_until(sign.exists, what="the call runs its item")
+        calls = login_rate()
+        started += [bench.start(klock, "wait", "--url", database.url, line[-1]) for _ in range(20)]
+        rows.append([who, calls, login_rate() - calls])
+        for process in reversed(started):
+            process.terminate()
+            process.wait()
+    report.add("calls-idle", "logins a second to PostgreSQL, among 20 calls that each have a running item and a free slot",
+               ["binary", "a call", "klock wait"], rows)
+
+
+def several_calls(bench: Bench, report: Report) -> None:
+    with postgres_server(bench, max_connections=100, log_connections=1) as database:
+        urls = urls_of(bench, database)
+        if FORMER in bench.binaries:
+            lone_call(bench, report, urls)
+        near_calls(bench, report, urls, database)
+        distant_calls(bench, report)
+        crowded_calls(bench, report, database)
+        idle_calls(bench, report, database)

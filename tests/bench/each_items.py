@@ -4,7 +4,7 @@ import statistics
 import subprocess
 import time
 
-from setups import postgres_server
+from setups import logins, postgres_server
 from support.proc import descendants, memory_of
 
 SHELLS = ("bash", "dash")  # GNU parallel starts its caller's shell for each item
@@ -35,7 +35,7 @@ def start(bench, items, *argv):
 
 
 def seconds(bench, items, *argv, calls=1):
-    list_file(bench, items)
+    list_file(bench, items)  # Writing the list must not count.
     begun = time.monotonic()
     assert [call.wait() for call in [start(bench, items, *argv) for _ in range(calls)]] == [0] * calls, argv
     return time.monotonic() - begun
@@ -117,10 +117,9 @@ def changed_and_cleared_items(bench, report, calls, database):
         first_pass = seconds(bench, count, *plain)
         seconds(bench, count, *call, "-P4", "--changed", "files", "true")
         without, with_changed = zip(*([seconds(bench, count, *plain), seconds(bench, count, *changed)] for _ in range(11)))
-        before = database.log().count("connection authorized")
+        before = logins(database)
         cleared = seconds(bench, count, *call, "--clear", "files")
-        logins = database.log().count("connection authorized") - before
-        rows.append([store, median_ratio(with_changed, without), cleared * 1e3, 100 * cleared / first_pass, logins])
+        rows.append([store, median_ratio(with_changed, without), cleared * 1e3, 100 * cleared / first_pass, logins(database) - before])
     report.add("each-changed", f"{count:,} items that are done: with --changed; and --clear",
                ["store", "x without --changed", "--clear, ms", "% of the first pass", "logins to PostgreSQL"], rows)
 

@@ -5,6 +5,7 @@ import statistics
 import time
 
 from postgres import Postgres
+from setups import logins
 
 SETTINGS = {"max_connections": 100, "log_connections": "on", "shared_preload_libraries": "pg_stat_statements"}
 KEPT = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'klock' AND now() - backend_start > '1s'"
@@ -26,12 +27,11 @@ def idle_waiters(bench, server, line, count):
         waiters.append(start(bench, server.url, line))
         time.sleep(0.05)
     time.sleep(3 if bench.quick or count == 1 else 20)
-    logins = lambda: server.log().count("connection authorized: user=app")
-    begun, before, kept = time.monotonic(), logins(), []
+    begun, before, kept = time.monotonic(), logins(server), []
     for _ in range(3 if bench.quick else 10):
         time.sleep(1)
         kept.append(int(server.psql(KEPT)))
-    rate = (logins() - before) / (time.monotonic() - begun)
+    rate = (logins(server) - before) / (time.monotonic() - begun)
     for waiter in waiters:
         waiter.terminate()
         waiter.wait()

@@ -50,6 +50,11 @@ def postgres_server(bench: Bench, **settings: int) -> Iterator[Postgres]:
             del bench.env["PGPASSWORD"]
 
 
+def logins(database: Postgres) -> int:
+    """Of klock's role so far. The server needs log_connections."""
+    return database.log().count("connection authorized: user=app")
+
+
 def build_floor(bench: Bench, name: str, *options: str) -> str:
     floor = str(bench.directory / name)
     # The output is hidden, because the linker warns about name lookups in a static program, which a floor does not make.

@@ -11,7 +11,7 @@ from each_items import highest, median_ratio, seconds, start, urls_of
 from latency import Network
 from postgres import Postgres
 from report import Report
-from setups import postgres_server
+from setups import logins, postgres_server
 from support.proc import wait_until
 from tools import FORMER, KLOCK, Bench
 
@@ -73,10 +73,6 @@ def ideal_time(durations: list[float], slots: int) -> float:
     for duration in durations:
         heapq.heapreplace(ends, ends[0] + duration)
     return max(ends)
-
-
-def logins(database: Postgres) -> int:
-    return database.log().count("connection authorized: user=app")
 
 
 def crowded_calls(bench: Bench, report: Report, database: Postgres) -> None:

@@ -111,7 +111,7 @@ struct JobsRequest {
   RawValues flags;
   enum class What { table, json, prometheus, names, check, forget } what = What::table;
   std::vector<std::string> patterns;  // empty: all jobs; for `forget`, one name
-  bool only_failed = false;
+  bool failed = false;                // selects only the failed jobs; for `check`, adds them
 };
 
 // `klock pause`, and `klock resume` without `time`.

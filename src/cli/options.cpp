@@ -154,7 +154,7 @@ constexpr Option k_options[] = {
      .uses = {{"pause", Heading::waiting, 1, "then wait at most D for running jobs to end",
                "then wait this long for running jobs to end"}}},
     {.name = "check", .one_of = "format",
-     .uses = {{"jobs", Heading::output, 2, "report only the late jobs, with status 1"}}},
+     .uses = {{"jobs", Heading::output, 2, "report late jobs; with --failed, failed ones too"}}},
     {.name = "forget", .one_of = "format",
      .uses = {{"jobs", Heading::removing, 1, "remove the record of the named job"}}},
     {.name = "sql", .one_of = "format",

@@ -259,7 +259,7 @@ Result<JobsRequest> jobs_request(const ParsedWords& words) {
   using What = JobsRequest::What;
   if (is_given(words, "key")) return usage_error("--key does not apply to jobs");
   JobsRequest request{flags_of(words), What::table, words.operands, is_given(words, "failed")};
-  for (const char* other : {"check", "forget"}) KLOCK_CHECK(check_not_both(words, "failed", other));
+  KLOCK_CHECK(check_not_both(words, "failed", "forget"));
   const char* chosen = nullptr;
   for (const auto& [option, what] : {std::pair("json", What::json),
                                      {"prometheus", What::prometheus},

@@ -220,7 +220,7 @@ the last results, the newest on the right: + is a success, and x a failure.
 
 Exit status:
   0         done, also when there is nothing to show
-  1         with --check: a job is late, or a PATTERN matches no job with
+  1         with --check: a job was reported, or a PATTERN matches no job with
             an expectation; with --forget: there is no such job
   64        usage
   69        store unreachable
@@ -399,7 +399,7 @@ constexpr Syntax k_subcommands[] = {
      .summary = "show the last runs of every job, from all hosts",
      .examples = "  klock jobs                              which jobs ran, and which failed\n"
                  "  klock jobs --failed                     why they failed\n"
-                 "  klock jobs --check nightly              fail if it is late or missing\n",
+                 "  klock jobs --check --failed nightly     fail if it is failed, late or missing\n",
      .notes = k_jobs_notes,
      .operands = {a_lock()},
      .operand_repeats = true,

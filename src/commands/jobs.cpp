@@ -58,9 +58,9 @@ std::string text_of_jobs(const std::vector<JobStatus>& jobs, const JobsRequest& 
   using What = JobsRequest::What;
   if (request.what == What::json) return jobs_json(jobs);
   if (request.what == What::prometheus) return jobs_prometheus(jobs, store);
-  if (request.what == What::table) return table_of_jobs(jobs, request.only_failed);
+  if (request.what == What::table) return table_of_jobs(jobs, request.failed);
   if (request.what == What::check)
-    return unchecked_patterns(jobs, request.patterns, store) + late_jobs(jobs, store);
+    return unchecked_patterns(jobs, request.patterns, store) + job_alerts(jobs, request.failed, store);
   std::string text;
   for (const JobStatus& job : jobs) text += terminal_safe(job.name) + "\n";
   return text;
@@ -69,11 +69,12 @@ std::string text_of_jobs(const std::vector<JobStatus>& jobs, const JobsRequest& 
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {
   allow_stale_reads(context, "jobs");
   KLOCK_TRY(found, read_jobs(context, request.patterns));
-  if (request.only_failed) std::erase_if(found, [](const JobStatus& job) { return !job.has_failed; });
+  if (request.failed && request.what != JobsRequest::What::check)
+    std::erase_if(found, [](const JobStatus& job) { return !job.has_failed; });
   const std::string text = text_of_jobs(found, request, context.store->describe());
   if (found.empty() && request.what == JobsRequest::What::table)
     tell_nothing_found(context, join(request.patterns, " "),
-                       request.only_failed ? "no job has failed" : "no job has run");
+                       request.failed ? "no job has failed" : "no job has run");
   KLOCK_CHECK(write_stdout(text));
   for (const JobStatus& job : found)
     if (job.pause && request.what == JobsRequest::What::table && isatty(STDOUT_FILENO) != 0)

@@ -10,8 +10,9 @@ namespace klock {
 // each job's last result below its row.
 std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std::size_t width = 0,
                        bool with_output = false);
-// One message for each job that is late, or whose record is damaged.
-std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& store);
+// One message for each job that is late, or whose record is damaged. `with_failed` adds the jobs that have
+// failed and are not paused.
+std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, const std::string& store);
 // For `klock status`: an indented line, or "" if the job has no result.
 std::string last_run_line(const JobStatus& job);
 

@@ -33,18 +33,21 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
 
 std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::string& store) {
   // Two names may give the same label, and a duplicate series makes the whole scrape fail.
-  std::map<std::string, const JobStatus*> labelled;
-  for (const JobStatus& job : jobs)
-    if (const JobStatus*& shown =
-            labelled["{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) + "\"} "];
-        shown == nullptr || job.state == JobState::late)
-      shown = &job;
+  std::map<std::string, JobStatus> labelled;
+  for (const JobStatus& job : jobs) {
+    const std::string labels =
+        "{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) + "\"} ";
+    JobStatus& shown = labelled.try_emplace(labels, job).first->second;
+    const bool has_failed = shown.has_failed || job.has_failed;
+    if (job.state == JobState::late) shown = job;
+    shown.has_failed = has_failed;
+  }
   std::string text;
   const auto gauge = [&](const char* name, const char* help,
                          const std::function<std::string(const JobStatus&)>& value_of) {
     text += metric_header(name, help, "gauge");
     for (const auto& [labels, job] : labelled)
-      if (const std::string value = value_of(*job); !value.empty())
+      if (const std::string value = value_of(job); !value.empty())
         text.append(name).append(labels).append(value) += '\n';
   };
   gauge("klock_job_last_success_timestamp_seconds", "When the job last succeeded; 0 if it never has.",
@@ -57,6 +60,8 @@ std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::strin
   });
   gauge("klock_job_late", "1 if the job has had no success within its --expect.",
         [](const JobStatus& job) { return job.state == JobState::late ? "1" : "0"; });
+  gauge("klock_job_failed", "1 if the job's last result is a failure that no success has followed.",
+        [](const JobStatus& job) { return job.has_failed ? "1" : "0"; });
   gauge("klock_job_paused", "1 if the job is paused.",
         [](const JobStatus& job) { return job.pause ? "1" : "0"; });
   return text;

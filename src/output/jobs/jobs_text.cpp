@@ -120,15 +120,19 @@ std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std:
   return text;
 }
 
-std::string late_jobs(const std::vector<JobStatus>& jobs, const std::string& store) {
+std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, const std::string& store) {
   std::string text;
   for (const JobStatus& job : jobs) {
-    if (job.state == JobState::damaged)
+    if (job.state == JobState::damaged) {
       text += about(job.name, "its record is damaged", store, "the job's next run mends it") + "\n";
-    if (job.state != JobState::late) continue;
-    const std::string what = "late: expected every " + human_duration(job.expect.value_or(Milliseconds())) +
-                             ", last success " +
-                             (job.last_success_ms ? local_time(*job.last_success_ms) : "never");
+      continue;
+    }
+    const bool is_late = job.state == JobState::late;
+    if (!is_late && !(with_failed && job.has_failed && !job.pause)) continue;
+    const std::string what =
+        (is_late ? "late: expected every " + human_duration(job.expect.value_or(Milliseconds())) + ","
+                 : "failed:") +
+        " last success " + (job.last_success_ms ? local_time(*job.last_success_ms) : "never");
     std::string last = job.runs.empty() ? "" : "last run " + describe_job_run(job.runs.front());
     if (job.current)
       last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);

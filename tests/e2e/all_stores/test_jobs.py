@@ -85,6 +85,30 @@ def test_expectations(anywhere):
 
 
 @everywhere
+def test_the_check_with_failed_and_the_metric_report_each_failed_job(anywhere):
+    done = shells.run(anywhere, """for name in mended failed paused running; do klock run --expect 1h $name false; done
+                                   klock run mended true; klock run --expect 1ms late false; klock pause paused --for 1h
+                                   klock run --output log unexpected -c 'echo disk full; exit 3'""", timeout=40)
+    assert done.status == 3
+    anywhere.hold("running")
+    wait_until(lambda: story(anywhere, "running")[0] == "running", what="the start is recorded")
+
+    def check(*words):
+        done = anywhere.run("jobs", "--check", *words)
+        assert (done.status, done.err) == (int(done.out != ""), "")
+        return done.out
+
+    told = check("--failed")
+    assert [line.split(": ")[:2] for line in told.splitlines()] == [
+        ["failed", "failed"], ["late", "late"], ["running", "failed"], ["unexpected", "failed"]]
+    assert re.search("^running: .*started again", told, re.M) and told.endswith(": disk full\n")
+    assert re.fullmatch("late: .*\n", check()) and check("--failed", "mended", "paused") == ""
+    assert check("--failed", "unexpected").startswith("unexpected: no job has an expectation")
+    metrics = re.findall(r'^klock_job_failed\{.*name="(.*)"\} (.)$', anywhere.run("jobs", "--prometheus").out, re.M)
+    assert dict(metrics) == {"mended": "0", **dict.fromkeys(["failed", "late", "paused", "running", "unexpected"], "1")}
+
+
+@everywhere
 def test_a_long_record_keeps_its_expectation_and_its_last_success(anywhere):
     anywhere.run("run", "--expect", "1h", "n", "true")
     before = jobs(anywhere)["n"]

@@ -26,6 +26,9 @@ def test_the_probe(store, tmp_path):
     store.run("run", "--expect", "26h", "report", "true")
     done = cron(kitchen, PROBE)
     assert (done.status, done.out, done.err) == (0, "", "")
+    store.run("run", "report", "false")
+    done = cron(kitchen, PROBE)
+    assert done.status == 1 and done.out.startswith("report: failed: ")
 
 
 def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
@@ -33,6 +36,8 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
     kitchen.logs("nightly-report")
     assert cron(kitchen, JOB).status == 0
     on_redis.run("run", "--expect", "1ms", "broken", "false")
+    for name, command in ("backup:db1", "false"), ("backup:db2", "true"), ("report", "false"):
+        on_redis.run("run", "--job", name, "backup", command)
     on_redis.run("pause", "--for", "2d", "report")
     on_redis.hold("busy")
     on_redis.queue("busy", 4)
@@ -59,8 +64,8 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
         samples = [{"labels": "{" + labels + "}", "value": 1} for labels in alerts]
         return {"expr": 'count by (alertname, group, name) (ALERTS{alertstate="firing"})', "eval_time": at, "exp_samples": samples}
 
-    early = ('alertname="KlockLastRunFailed",group="broken"', 'alertname="KlockWaitersPileUp",group="busy"',
-             'alertname="KlockJobLate",name="broken"')
+    early = ('alertname="KlockLastRunFailed",name="broken"', 'alertname="KlockLastRunFailed",name="backup:db1"',
+             'alertname="KlockWaitersPileUp",group="busy"', 'alertname="KlockJobLate",name="broken"')
     late = (*early, 'alertname="KlockHoldTooLong",group="busy"', 'alertname="KlockMetricsStale"')
     paused = 'alertname="KlockJobPausedTooLong",name="report"'
     tests = [{"interval": "5m", "input_series": series,
@@ -71,5 +76,6 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
 
     listing, forget = inline_commands(sections()["Alert on a missed job"])
     assert "broken" in kitchen.shell(listing).out
-    assert kitchen.shell(forget.replace("report", "broken")).status == 0 and cron(kitchen, PROBE).status == 0
+    assert [kitchen.shell(forget.replace("report", name)).status for name in ("broken", "backup:db1")] == [0, 0]
+    assert cron(kitchen, PROBE).status == 0
     assert not kitchen.left_out("Alert on a missed job")

@@ -2,12 +2,14 @@
 // `klock force-release`: asks the holders of a lock to stop and waits for them, or removes their holds.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
+#include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/stop/stop_wait.hpp"
 #include "commands/commands.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
+#include "output/jobs/jobs.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
@@ -80,7 +82,7 @@ class ForcedRelease {
     seen_at_ = BootClock::now();
     KLOCK_TRY(state, choose_lock());
     if (state.occupancy == Occupancy::free)
-      no("nobody holds it", {});
+      tell_of_free_lock();
     else if (state.holders.empty())
       no("its holder has just changed", "try again");
     several_ = state.holders.size() > 1;
@@ -97,6 +99,15 @@ class ForcedRelease {
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
     if (!holders_.empty()) tell_who_is_next(state);
     return {};
+  }
+
+  // Several jobs may share the run's lock, so the advice names the run's hold.
+  void tell_of_free_lock() {
+    const auto job = job_of_free_lock(context_, lock_, request_.key);
+    if (!job || !job->current) return no("nobody holds it", {});
+    const std::string lock = arguments_for_lock(context_, job->lock.name, job->current->key);
+    no("nobody holds it, but " + describe_running(*job->current, lock),
+       "to stop that run: klock force-release " + lock + " --id " + shell_word(job->current->hold));
   }
 
   void tell_who_is_next(const LockState& state) const {

@@ -42,20 +42,23 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
   return states;
 }
 
-// A free name is shown with its last run, and with the items of its pool that are held. A store that does not
-// tell these changes neither the answer nor the status.
+// A free name is shown with its last run, with a run of its job under another lock, and with the items of its
+// pool that are held. A store that does not tell these changes neither the answer nor the status.
 std::string text_of_free_lock(const Context& context, const StatusRequest& request, LockState state,
                               const std::vector<LockState>& listed) {
-  const auto named = job_named(context, state.lock.as_typed(), request.key);
-  const auto job = named ? read_job(context, named->lock).value_or(std::nullopt) : std::nullopt;
+  const auto job = job_of_free_lock(context, state.lock, request.key);
   if (job && !state.pause) state.pause = job->pause;
+  std::string runs = job ? last_run_line(*job) : "";
+  if (job && job->current)
+    runs += "  " +
+            describe_running(*job->current, arguments_for_lock(context, job->lock.name, job->current->key)) +
+            "\n";
   std::vector<LockState> items;
   for (const LockState& item : listed)
     if (item.lock.name.starts_with(state.lock.name + ':') && item.occupancy != Occupancy::free)
       items.push_back(item);
   const std::string where = context.store->describe();
-  return status_text({std::move(state)}, where) + (job ? last_run_line(*job) : "") +
-         status_text(items, where);
+  return status_text({std::move(state)}, where) + runs + status_text(items, where);
 }
 
 std::string text_of_locks(const Context& context, const StatusRequest& request,

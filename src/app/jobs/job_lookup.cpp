@@ -5,6 +5,7 @@
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "lease/jobs/job_record.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <algorithm>
 
@@ -142,10 +143,20 @@ Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vect
   return jobs;
 }
 
-Result<std::optional<JobStatus>> read_job(const Context& context, const LockName& lock) {
-  KLOCK_TRY(jobs, judge_jobs(context, lock.name, [](const std::string&) { return true; }));
-  if (jobs.empty()) return std::nullopt;
-  return std::move(jobs.front());
+std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName& lock,
+                                          const std::optional<std::string>& key) {
+  const auto named = job_named(context, lock.as_typed(), key);
+  if (!named) return std::nullopt;
+  auto jobs = judge_jobs(context, named->lock.name, [](const std::string&) { return true; });
+  if (!jobs || jobs->empty()) return std::nullopt;
+  JobStatus& job = jobs->front();
+  if (job.current && job.current->key == lock.key) job.current.reset();
+  return std::move(job);
+}
+
+std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key) {
+  const auto plain = plain_name(context.settings.prefix.value, key);
+  return plain ? shell_word(shown_job_name(*plain)) : "--key " + shell_word(key) + " " + shell_word(name);
 }
 
 Result<NamedJob> job_named(const Context& context, const std::string& name,

@@ -16,8 +16,14 @@ std::function<bool(const std::string&)> job_matcher(const std::string& pattern);
 
 // The jobs whose name or path matches one of `patterns`, or all jobs, sorted by name.
 Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vector<std::string>& patterns);
-// The job of this lock; nullopt if it has no record.
-Result<std::optional<JobStatus>> read_job(const Context& context, const LockName& lock);
+// The job that has the name of `lock`, which is free; see job_named() for `key`. nullopt if there is no
+// record, or if the store does not tell. JobStatus::current is set only for a run under another lock.
+std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName& lock,
+                                          const std::optional<std::string>& key);
+
+// The arguments, quoted for a shell, by which `status` and `force-release` find the lock `key` of a run of
+// the job `name`.
+std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key);
 
 struct NamedJob {
   LockName lock;  // with the key that the job has last used

@@ -15,6 +15,8 @@ std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std:
 std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, const std::string& store);
 // For `klock status`: an indented line, or "" if the job has no result.
 std::string last_run_line(const JobStatus& job);
+// Says that `run` is under way, and that `lock` is its lock. The text has no newline.
+std::string describe_running(const JobRun& run, const std::string& lock);
 
 std::string jobs_json(const std::vector<JobStatus>& jobs);  // see klock-json(5)
 std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::string& store);

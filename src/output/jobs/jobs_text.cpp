@@ -40,9 +40,13 @@ std::string last_success_of(const JobStatus& job) {
   return age / 3600 < 48 ? std::to_string(age / 3600) + "h ago" : std::to_string(age / 86400) + " days ago";
 }
 
+std::string describe_job_start(const JobRun& run) {
+  return local_time(run.start_ms) + " by " + escape_text(run.user + "@" + run.host, 300);
+}
+
 std::string describe_job_run(const JobRun& run) {
-  return local_time(run.start_ms) + " by " + escape_text(run.user + "@" + run.host, 300) + ", " +
-         escape_text(run.result, 100) + (run.held ? " after " + human_duration(*run.held) : "");
+  return describe_job_start(run) + ", " + escape_text(run.result, 100) +
+         (run.held ? " after " + human_duration(*run.held) : "");
 }
 
 TableRow job_row(const JobStatus& job) {
@@ -145,6 +149,10 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
 
 std::string last_run_line(const JobStatus& job) {
   return job.runs.empty() ? "" : "  last run " + describe_job_run(job.runs.front()) + "\n";
+}
+
+std::string describe_running(const JobRun& run, const std::string& lock) {
+  return "the job is running under the lock " + terminal_safe(lock) + ", started " + describe_job_start(run);
 }
 
 }  // namespace klock

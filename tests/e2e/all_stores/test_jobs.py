@@ -109,6 +109,24 @@ def test_the_check_with_failed_and_the_metric_report_each_failed_job(anywhere):
 
 
 @everywhere
+@pytest.mark.parametrize("line, lock", [("run --job dump db", "db"), ("flock --job dump ./f", "/f"),
+                                        ("run --job dump --key other db", "--key other dump")])
+def test_the_name_of_a_running_job_leads_to_its_hold(anywhere, line, lock):
+    admin = anywhere.admin
+    holder = anywhere.start(*line.split(), "sleep", "1000")
+    wait_until(lambda: jobs(admin), what="the start is recorded")
+    shown, forced = admin.run("status", "dump"), admin.run("force-release", "--yes", "dump")
+    assert (shown.status, forced.status, holder.status) == (1, 1, None) and shown.out.startswith("dump: free")
+    for text in shown.out, forced.err:
+        assert re.search(f"running under the lock [^,]*{lock}, started", text)
+    waited = admin.run("pause", "dump", "--for", "1h", "-w", "0")
+    assert waited.status == 75 and re.search(f"klock force-release .*{lock}$", waited.err, re.M)
+    advice = re.search("klock force-release .* --id .*", forced.err)[0]
+    assert shells.run(admin, advice + " --yes", timeout=40).status == 0 and holder.wait() == 79
+    assert "under the lock" not in admin.run("status", "dump").out + admin.run("force-release", "--yes", "dump").err
+
+
+@everywhere
 def test_a_long_record_keeps_its_expectation_and_its_last_success(anywhere):
     anywhere.run("run", "--expect", "1h", "n", "true")
     before = jobs(anywhere)["n"]

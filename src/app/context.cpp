@@ -3,6 +3,7 @@
 
 #include "app/settings/sandbox_warning.hpp"
 #include "app/settings/sudo_warning.hpp"
+#include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
 #include "store/open.hpp"
@@ -26,6 +27,13 @@ void tell_once(const Messenger& say, const std::string& text) {
   if (!told.exchange(true)) say.tell(text);
 }
 
+// A full disk costs both the details of a hold and its result, and one message says enough.
+void tell_once_of_full_disk(const Messenger& say, const std::string& name, const std::string& what,
+                            const std::string& store) {
+  static std::atomic<bool> told{false};
+  if (!told.exchange(true)) say.tell(about(name, what, store, "free some disk space there"));
+}
+
 // Opens the store, and wraps it so that its events are logged. To keep start-up fast, a store that logs
 // events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
@@ -37,6 +45,11 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
     warn.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;
   if (store->capabilities().logs_events && file.empty()) return store;
+  store->facets().jobs->on_lost_result(
+      [say, where = store->describe()](const std::string& job, const Error& error) {
+        tell_once_of_full_disk(say, flock_path(job).value_or(job),
+                               "the run's result is not recorded: " + error.what, where);
+      });
   return record_events(std::move(store),
                        {file, [say](const Error& error) { tell_once(say, about({}, error, {})); },
                         [say](const Error& error) { say.explain(about({}, error, {})); }});
@@ -103,10 +116,10 @@ int report_failure(const RawValues& flags, const std::string& name, const Error&
 }
 
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why) {
-  static bool told = false;
-  if (why.empty() || std::exchange(told, true)) return;
-  context.tell(name, "the lock is held, but its details could not be written: " + why,
-               "free some disk space there");
+  if (!why.empty())
+    tell_once_of_full_disk(context.say, name,
+                           "the lock is held, but its details could not be written: " + why,
+                           context.store->describe());
 }
 
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {

@@ -65,7 +65,7 @@ Result<int> stop_signal(const Settings& settings);
 std::string who_am_i();
 
 // Warns that the details of a hold could not be stored (Lease::unwritten). Does nothing if `why` is empty, or
-// if this process has warned before. For the main thread only.
+// if this process has warned of a full disk before.
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
 
 // Warns of every flaw of a lease that is still usable: unwritten details, a gap in the exclusion, and a

@@ -11,6 +11,7 @@
 #include "util/interrupt.hpp"
 #include "util/result.hpp"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -91,6 +92,9 @@ class JobStore {
   virtual Result<StoredJobs> read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) = 0;
   // Appends lines (job_line.hpp) that the store does not write by itself.
   virtual Status append_to_job(const std::string& name, const std::string& lines, Instant deadline) = 0;
+  // Only the local store calls `tell`: when a full disk or quota has cost the result of a run of the job
+  // `name`. Any thread may make that call. Precondition: no other thread uses the store yet.
+  virtual void on_lost_result(const std::function<void(const std::string& name, const Error&)>& /*tell*/) {}
   // For runs with JobRef::ends_late: false if every lease of the lock `key` was due before `now_ms`, so that
   // no release can be under way. True if the store cannot tell.
   virtual bool may_be_releasing(const std::string& /*key*/, std::int64_t /*now_ms*/, Instant /*deadline*/) {

@@ -22,7 +22,7 @@ enum class ErrorKind {
   forced,       // somebody ended the hold                        79
   bad_input,    // the FD of `flock`, or the list of `each`       65
   no_file,      // `klock flock`: FILE cannot be opened           66
-  no_room,      // `klock flock`: the disk is full or read-only   73
+  no_room,      // a file cannot be created or written            73
   system,       // an operating system call failed                71
   internal      // a fault of klock itself                        70
 };

@@ -117,7 +117,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status record(const Event& event, Instant, Interrupt) override {
     if (const std::string line = job_line(event); !line.empty())
-      static_cast<void>(jobs_.append(event.job->name, line));
+      static_cast<void>(append_lines(event.job->name, line));
     if (event.job_only) return {};
     auto logged = events_.append(event);
     if (!is_counted(event.kind)) return logged;
@@ -136,7 +136,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     KLOCK_CHECK(directory_->prepare());
-    return jobs_.append(name, lines);
+    return append_lines(name, lines);
+  }
+  void on_lost_result(const std::function<void(const std::string&, const Error&)>& tell) override {
+    tell_lost_result_ = tell;
   }
   Result<bool> forget_job(const std::string& name, Instant) override { return jobs_.forget(name); }
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant) override {
@@ -148,6 +151,14 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
 
  private:
+  Status append_lines(const std::string& name, const std::string& lines) const {
+    auto written = jobs_.append(name, lines);
+    const auto counts = [](const JobLine& line) { return line.has_result() || line.is_success(); };
+    if (!written && written.error().kind == ErrorKind::no_room && tell_lost_result_ &&
+        std::ranges::any_of(parse_job_lines(lines), counts))
+      tell_lost_result_(name, written.error());
+    return written;
+  }
   std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
     return std::make_shared<const LocalClaim>(directory_, markers_, events_, prefix_, std::move(claim));
   }
@@ -166,6 +177,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const StatisticsFile statistics_;
   const JobFile jobs_;
   const std::string prefix_;
+  std::function<void(const std::string&, const Error&)> tell_lost_result_;
 };
 
 Result<std::vector<LockState>> LocalStore::inspect_each(const std::vector<LockName>& locks, Instant,

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Log, statistics, marks, outcome and audit file: without room the command runs, and no damage stays."""
 import json
+import re
 
 import pytest
+from support.doctor import examine
+from support.records import story
 
 RUN = "klock run --audit-file disk/audit --outcome-file disk/outcome"
 SHORTAGES = {
@@ -33,6 +36,32 @@ def test_the_command_runs_and_all_is_well_afterwards(host, shortage, used):
     assert json.loads((disk / "outcome").read_text())["exit_status"] == 0
     assert "after" in shell("klock stats")
     assert not [*disk.rglob(".mark-*"), *disk.glob("outcome.*")]
+
+
+def fill_state_disk(host, ballast):
+    """Returns a klock whose state directory is on a disk of 1 MiB."""
+    script = f"mkdir disk && mount -t tmpfs -o size=1m,nr_inodes=32,mode=777 none disk && cd disk && {{ {ballast}; :; }}"
+    assert host.root.start_program("sh", "-c", script).wait() == 0
+    host.nobody.env["XDG_STATE_HOME"] = "/var/lib/work/disk/state"
+    return host.nobody
+
+
+@pytest.mark.parametrize("ballast", ["head -c 2M /dev/zero >ballast", "head -c 950K /dev/zero >ballast", "seq -f ballast%g 40 | xargs touch"])
+def test_a_lost_result_is_told_once_and_the_doctor_warns(host, ballast):
+    klock = fill_state_disk(host, ballast)
+    for words, status in (["run", "n", "true"], 0), (["run", "--output", "log", "n", "-c", "echo text; exit 3"], 3), (["flock", "--job", "n", "f", "false"], 1):
+        done = klock.run(*words)
+        assert done.status == status and re.fullmatch(r"klock: n: the run's result is not recorded: .*No space left.*\n", done.err)
+    assert klock.run("run", "-q", "n", "true").err == "" and "result is not recorded" in klock.run("run", "n", "./missing").err
+    assert "/var/lib/work/disk/state/klock " in examine(klock)["job records"]["what"]
+    assert host.root.start_program("sh", "-c", "rm disk/ballast*").wait() == 0
+    assert klock.run("run", "n", "false").err == "" and story(klock) == ["failed", "exit 1"] and "job records" not in examine(klock)
+
+
+def test_a_job_that_makes_room_has_its_result_and_no_message(host):
+    klock = fill_state_disk(host, "head -c 2M /dev/zero >ballast")
+    done = klock.run("run", "n", "-c", "until test -e disk/state/klock/events.log; do sleep 0.02; done; rm -f disk/ballast")
+    assert (done.status, done.err, story(klock)) == (0, "", ["ok", "exit 0"])
 
 
 def test_files_that_were_cut_short_are_not_taken_for_another_programs(on_local):

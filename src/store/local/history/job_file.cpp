@@ -77,13 +77,11 @@ Status JobFile::append(const std::string& name, const std::string& lines) const 
   const std::string text = with_job_names(prefix_, name, lines);
   constexpr off_t k_page = 4096;
   const bool needs_page = opened.size == 0 || opened.size % k_page + std::ssize(text) > k_page;
-  if (needs_page && !has_room(opened.file))
-    return path_failure("cannot write the job records", file_.path(), ENOSPC);
+  if (needs_page && !has_room(opened.file)) return file_.write_failure(ENOSPC);
   lock_job_file(opened.file, LOCK_SH);
   const NoFileLimitSignal quiet;
   const ssize_t put = write(opened.file.get(), text.data(), text.size());
-  if (put != std::ssize(text))
-    return path_failure("cannot write the job records", file_.path(), put < 0 ? errno : ENOSPC);
+  if (put != std::ssize(text)) return file_.write_failure(put < 0 ? errno : ENOSPC);
   const bool is_due = lseek(opened.file.get(), 0, SEEK_CUR) % k_tidy_step < put;
   opened.file.reset();
   if (is_due) static_cast<void>(rewrite_without({}));

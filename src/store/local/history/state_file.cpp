@@ -17,6 +17,11 @@ namespace {
 
 constexpr int k_shared_flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
 
+bool has_room_in(const struct statvfs& facts) {
+  constexpr unsigned long k_plenty = 16UL << 20;
+  return facts.f_bavail >= facts.f_blocks / 8 || facts.f_bavail * facts.f_frsize >= k_plenty;
+}
+
 }  // namespace
 
 StateFile::StateFile(const std::string& chosen, const char* name, const char* subject, IsOurs is_ours)
@@ -26,13 +31,16 @@ StateFile::StateFile(const std::string& chosen, const char* name, const char* su
       subject_(subject),
       is_ours_(is_ours) {}
 
+Unexpected<Error> StateFile::write_failure(int code) const {
+  auto failed = path_failure((std::string("cannot write the ") + subject_).c_str(), path_, code);
+  if (code == ENOSPC || code == EDQUOT) failed.error.kind = ErrorKind::no_room;
+  return failed;
+}
+
 // Checks that the file is klock's. If `file` is not open, errno must still have the reason.
 Result<StateFile::Opened> StateFile::accept(Fd file) const {
   struct stat info {};
-  if (!file || fstat(file.get(), &info) != 0) {
-    const int code = errno;
-    return path_failure((std::string("cannot write the ") + subject_).c_str(), path_, code);
-  }
+  if (!file || fstat(file.get(), &info) != 0) return write_failure(errno);
   // A second hard link to a file with our content may be a backup, and is accepted. But an empty file with a
   // second hard link could be any file.
   const bool ours = S_ISREG(info.st_mode) && (is_private_         ? is_trusted(info)
@@ -93,11 +101,23 @@ std::optional<Finding> StateFile::examine() const {
   return std::nullopt;
 }
 
-bool has_room(const Fd& file) {
-  constexpr unsigned long k_plenty = 16UL << 20;
+std::optional<Finding> StateFile::examine_room() const {
+  // A missing directory will be made on the file system of its nearest ancestor.
   struct statvfs facts {};
-  if (fstatvfs(file.get(), &facts) != 0) return true;
-  return facts.f_bavail >= facts.f_blocks / 8 || facts.f_bavail * facts.f_frsize >= k_plenty;
+  for (std::string place = directory_ + '/'; statvfs(place.c_str(), &facts) != 0;
+       place.resize(place.rfind('/', place.size() - 2) + 1))
+    if (errno != ENOENT || place.size() < 2) return std::nullopt;
+  if (directory_.empty() || (has_room_in(facts) && (facts.f_files == 0 || facts.f_favail > 0)))
+    return std::nullopt;
+  return Finding{Severity::warning, subject_,
+                 "the file system of " + directory_ +
+                     " is nearly or wholly full: results of jobs, the log and marks can be lost",
+                 "make room there"};
+}
+
+bool has_room(const Fd& file) {
+  struct statvfs facts {};
+  return fstatvfs(file.get(), &facts) != 0 || has_room_in(facts);
 }
 
 }  // namespace klock

@@ -31,8 +31,12 @@ class StateFile {
     off_t size;
   };
   // Opens the file for reading and writing, with extra `flags`, and creates it if needed (access.hpp). Does
-  // not follow a link, nor block on a pipe. Errors: refused, also for a file that is not klock's; system.
+  // not follow a link, nor block on a pipe. Errors: refused, also for a file that is not klock's; no_room;
+  // system.
   Result<Opened> open(int flags) const;
+
+  // The error for the errno `code` of a failed write. A full disk or quota gives no_room.
+  Unexpected<Error> write_failure(int code) const;
 
   // Whether there is nothing at `path`, or a file that open() would accept.
   bool may_replace(const std::string& path) const;
@@ -40,6 +44,8 @@ class StateFile {
   // For the doctor: what keeps us, or others who share the directory, from writing to the file. Creates
   // nothing.
   std::optional<Finding> examine() const;
+  // For the doctor: a warning unless the file's file system has room (has_room()) and a free inode.
+  std::optional<Finding> examine_room() const;
 
  private:
   Result<Opened> accept(Fd file) const;

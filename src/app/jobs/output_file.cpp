@@ -6,6 +6,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,7 +16,8 @@
 namespace klock {
 namespace {
 
-constexpr off_t k_output_tail = 4096;
+// Far more than is stored, as one line of a progress bar can be very long.
+constexpr off_t k_output_tail = off_t{1} << 20;
 
 Unexpected<Error> output_failure(const std::string& path, int error) {
   return failure(ErrorKind::no_room, "cannot open " + path + ": " + std::strerror(error),
@@ -26,6 +28,17 @@ struct stat status_of_output(const Fd& file) {
   struct stat info {};
   if (file) fstat(file.get(), &info);
   return info;
+}
+
+std::string without_overwritten_parts(std::string_view text) {
+  std::string lines;
+  while (!text.empty()) {
+    std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    line = line.substr(0, line.find_last_not_of('\r') + 1);
+    lines.append(line.substr(line.rfind('\r') + 1)) += '\n';
+  }
+  return lines;
 }
 
 }  // namespace
@@ -72,7 +85,15 @@ std::string OutputFile::tail() const {
   if (size == 0) return {};
   std::string text(static_cast<std::size_t>(size), '\0');
   const ssize_t got = pread(reader_.get(), text.data(), text.size(), end_ - size);
-  return text.substr(0, got > 0 ? static_cast<std::size_t>(got) : 0);
+  return without_overwritten_parts({text.data(), got > 0 ? static_cast<std::size_t>(got) : 0});
+}
+
+// XFS and ext4 refuse writes while they still count a few blocks as available.
+bool OutputFile::is_disk_full() const {
+  constexpr unsigned long k_most_unusable = 1UL << 20;
+  struct statvfs facts {};
+  return reader_ && fstatvfs(reader_.get(), &facts) == 0 && facts.f_blocks > 0 &&
+         facts.f_bavail <= facts.f_blocks / 1000 && facts.f_bavail * facts.f_frsize < k_most_unusable;
 }
 
 }  // namespace klock

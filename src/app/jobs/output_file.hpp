@@ -25,8 +25,11 @@ class OutputFile {
   void begin();
   void end();
 
-  // The last few kilobytes between begin() and end(); "" unless the file is regular and readable.
+  // The end of the text between begin() and end(); "" unless the file is regular and readable. A line with
+  // carriage returns is reduced to its last part that is not empty, and each line ends in a newline.
   std::string tail() const;
+  // Whether the file's file system is full now. False unless the file is regular and readable.
+  bool is_disk_full() const;
 
  private:
   Fd writer_, reader_;

@@ -21,6 +21,26 @@ std::string line_of_failed_start(const Run& run) {
                   "exit " + std::to_string(run.outcome.report.exit_status));
 }
 
+// A program with a space or an equals sign is a mistyped shell command, which may have a password in it.
+std::string text_of_failed_start(const Run& run) {
+  std::string reason = run.outcome.report.reason;
+  const std::string program = run.plan.job.argv.empty() ? "" : run.plan.job.argv.front();
+  if (const auto at = reason.find(program); at != reason.npos && program.find_first_of(" =") != program.npos)
+    reason.replace(at, program.size(), "the command");
+  return "klock: " + reason + '\n';
+}
+
+// The text that is stored for a failure. The counts of a batch stay its last line.
+std::string text_of_failure(const Run& run, const Work& work) {
+  std::string text = work.output ? *work.output : run.output.tail();
+  if (!run.request.output) return text;
+  if (work.end.exec_error) text += text_of_failed_start(run);
+  if (run.output.is_disk_full())
+    text.insert(text.rfind('\n') + 1,
+                "klock: no space is left for " + *run.request.output + ": its file system is full\n");
+  return text;
+}
+
 std::string line_of_work(const Run& run, const Work& work) {
   const RunReport& report = run.outcome.report;
   if (work.end.exec_error) return line_of_failed_start(run);
@@ -61,8 +81,9 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 
 void record_failed_start(const Run& run) {
   const Claim& claim = run.plan.claims.front();
-  JobWriter(run.context())
-      .append(claim.job->name, job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run));
+  std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
+  if (run.request.output) lines += output_line(claim, text_of_failed_start(run));
+  JobWriter(run.context()).append(claim.job->name, lines);
 }
 
 void record_joined_start(Run& run, const Lease& lease) {
@@ -107,7 +128,7 @@ void record_work(Run& run, const Work& work) {
   if (report.exit_status == 0 || report.outcome == Outcome::skipped ||
       (run.locks->lease().joined && !run.has_joined_start))
     return;
-  if (const std::string output = work.output ? *work.output : run.output.tail(); !output.empty())
+  if (const std::string output = text_of_failure(run, work); !output.empty())
     JobWriter(run.context()).append(claim.job->name, output_line(claim, output));
 }
 

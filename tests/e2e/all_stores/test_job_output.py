@@ -6,6 +6,7 @@ import signal
 import pytest
 from support import every_kind, shells
 from support.every_kind import KINDS, on
+from support.mounts import after_mounts
 from support.proc import wait_until
 from support.records import jobs, pause, story
 
@@ -47,6 +48,46 @@ def test_a_file_that_cannot_be_opened_fails_the_job(anywhere):
         done = anywhere.run(*line.split(), "echo", "started")
         assert done.status == 73 and "started" not in done.out and "cannot open" in done.err
     assert story(anywhere) == ["failed", "exit 73", "exit 73"]
+
+
+@everywhere
+def test_a_failed_start_stores_the_reason(anywhere):
+    shells.run(anywhere, "echo '#!/no/shell' >script; chmod +x script")
+    for words, stored in [(["no/log", "n", "true"], "klock: cannot open no/log: No such file or directory"),
+                          (["log", "n", "./missing"], "klock: cannot run ./missing: No such file or directory"),
+                          (["log", "n", "./script"], "klock: cannot run ./script: No such file or directory"),
+                          (["log", "n", "PASSWORD=secret", "true"], "klock: cannot run the command: No such file or directory")]:
+        assert anywhere.run("run", "--output", *words).status in (73, 127) and outputs(anywhere)[0] == stored
+    assert anywhere.run("run", "n", "./missing").status == 127 and outputs(anywhere)[0] is None
+
+
+@everywhere
+def test_of_a_progress_bar_only_the_last_part_is_stored(anywhere):
+    text = r"echo first; echo; seq 20000 | tr '\n' '\r'; printf '\r\ncrlf\r\n50%%\rerror'; false"
+    anywhere.run("run", "--output", "log", "n", "-c", text)
+    assert outputs(anywhere) == ["first\n\n20000\ncrlf\nerror"]
+
+
+FILL = "echo began; head -c 1M /dev/zero >disk/ballast 2>/dev/null"
+FULL = "klock: no space is left for disk/log: its file system is full"
+
+
+def stored_on_a_small_disk(klock, subcommand, command):
+    """The lines that a failure stores, if its log is on a disk of 64 KiB."""
+    disk = after_mounts("mkdir -p disk && mount -t tmpfs -o size=64k none disk && echo item >list && exec <list")
+    assert klock.start_program(*disk, klock.path, subcommand, "--output", "disk/log", "n", "-c", command).wait(40) != 0
+    return outputs(klock)[0].splitlines()
+
+
+@on(*KINDS, "postgres", but=["default"])
+def test_a_full_file_system_is_the_last_stored_line(anywhere):
+    assert stored_on_a_small_disk(anywhere, "run", "echo began; false") == ["began"]
+    assert stored_on_a_small_disk(anywhere, "run", FILL) == ["began", FULL]
+
+
+def test_a_batch_stores_a_full_file_system_before_its_counts(store):
+    *_, before, last = stored_on_a_small_disk(store, "each", FILL)
+    assert before == FULL and "1 failed" in last
 
 
 def test_a_waiter_does_not_store_the_output_of_the_holder_before_it(store):

@@ -229,8 +229,8 @@ Exit status:
 
 constexpr std::string_view k_pause_notes =
     R"(During a pause, run, acquire and flock give up as for a busy lock. The present
-holder goes on; force-release stops it. A NAME with * is a pattern for the
-recorded jobs. A pattern never shortens or ends a pause that was made by name.
+holder goes on; force-release stops it. A NAME with *, ? or [ is a pattern for
+the recorded jobs. A pattern never shortens or ends a pause made by name.
 
 Exit status:
   0         done

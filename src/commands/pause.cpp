@@ -19,11 +19,15 @@
 namespace klock {
 namespace {
 
-// What one argument stands for.
+struct SelectedJob : NamedJob {
+  bool by_pattern = false;
+};
+
+// What one argument stands for. A pattern without a star has the job of its literal name too.
 struct Selection {
   std::string argument;
   bool is_pattern;
-  std::vector<NamedJob> jobs;
+  std::vector<SelectedJob> jobs;
 };
 
 class PauseChange {
@@ -72,16 +76,26 @@ class PauseChange {
 
   Result<Selection> select(const std::string& argument) const {
     const auto named = job_named(context_, argument, request_.key);
-    const bool may_be_pattern = argument.find('*') != argument.npos && !request_.key;
+    const bool may_be_pattern = argument.find_first_of("*?[") != argument.npos && !request_.key;
+    const bool has_star = argument.find('*') != argument.npos;
     if (!named && (!may_be_pattern || named.error().kind != ErrorKind::usage)) KLOCK_CHECK(named);
+    Selection selection{argument, has_star, {}};
     if (named) {
-      if (!may_be_pattern || named->has_run) return Selection{argument, false, {*named}};
-      KLOCK_TRY(pause, resumes() ? pause_of(*named) : std::nullopt);
-      if (pause) return Selection{argument, false, {*named}};
+      const Selection literal{argument, false, {{*named}}};
+      if (!may_be_pattern || named->has_run) return literal;
+      KLOCK_TRY(pause, resumes() && has_star ? pause_of(*named) : std::nullopt);
+      if (pause) return literal;
+      if (!has_star) selection = literal;
     }
-    KLOCK_TRY(jobs, read_jobs(context_, {argument}));
-    Selection selection{argument, true, {}};
-    for (const JobStatus& job : jobs) selection.jobs.push_back({job.lock});
+    const auto jobs = read_jobs(context_, {argument});
+    if (!jobs && (has_star || jobs.error().kind != ErrorKind::refused)) KLOCK_CHECK(jobs);
+    for (const JobStatus& job : jobs.value_or(std::vector<JobStatus>())) {
+      // An earlier pause gives the literal name a record.
+      if (!has_star && named && job.lock.key == named->lock.key) continue;
+      selection.is_pattern = true;
+      selection.jobs.push_back({{job.lock}, true});
+    }
+    if (!selection.is_pattern) KLOCK_CHECK(named);
     return selection;
   }
 
@@ -93,18 +107,21 @@ class PauseChange {
     if (!job.has_other_key) writer_.note_pause(job.lock, request_.time);
   }
 
-  Status pause_one(const NamedJob& job, bool by_pattern) {
-    ProcessInfo who = by_pattern ? pausing_by_pattern(who_) : who_;
-    if (by_pattern) {
-      KLOCK_TRY(earlier, pause_of(job));
-      if (earlier && !is_by_pattern(*earlier)) {
-        const auto rest = rest_of_pause(context_, job.lock, *earlier);
-        if (!rest || *rest >= std::chrono::ceil<Milliseconds>(request_.time)) return {};
-        who = earlier->who;
-      }
+  Status pause_one(const SelectedJob& job) {
+    ProcessInfo who = job.by_pattern ? pausing_by_pattern(who_) : who_;
+    KLOCK_TRY(earlier, job.by_pattern ? pause_of(job) : std::nullopt);
+    const auto rest = earlier ? rest_of_pause(context_, job.lock, *earlier) : std::nullopt;
+    const Milliseconds time = std::chrono::ceil<Milliseconds>(request_.time);
+    if (earlier && !is_by_pattern(*earlier)) {
+      if (!rest || *rest >= time) return {};
+      who = earlier->who;
     }
     KLOCK_CHECK(context_.store->facets().jobs->pause(job.lock, who, request_.time, context_.deadline()));
     record_change(job);
+    if (earlier && rest > time)
+      context_.tell(shown_job_name(job.lock.name),
+                    "its pause is shortened: it was " + describe_pause(*earlier),
+                    "a pattern never shortens a pause that was made by name");
     return {};
   }
 
@@ -118,10 +135,10 @@ class PauseChange {
 
   Status pause(const Selection& selection) {
     const std::string until = local_time(wall_ms() + std::chrono::ceil<Milliseconds>(request_.time).count());
-    for (const NamedJob& job : selection.jobs) {
+    for (const SelectedJob& job : selection.jobs) {
       if (is_done(job)) continue;
-      KLOCK_CHECK(pause_one(job, selection.is_pattern));
-      add_done(job, selection);
+      KLOCK_CHECK(pause_one(job));
+      add_done(job);
     }
     const bool is_per_user = is_default_store(context_);
     if (is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
@@ -132,9 +149,9 @@ class PauseChange {
   }
 
   // Returns whether the job was paused.
-  Result<bool> resume_one(const NamedJob& job, const Selection& selection) {
+  Result<bool> resume_one(const SelectedJob& job) {
     if (is_done(job)) return true;
-    if (selection.is_pattern) {
+    if (job.by_pattern) {
       KLOCK_TRY(pause, pause_of(job));
       if (!pause) return false;
       if (!is_by_pattern(*pause)) {
@@ -146,23 +163,23 @@ class PauseChange {
     KLOCK_TRY(was_paused, context_.store->facets().jobs->resume(job.lock, context_.deadline()));
     if (!was_paused) return false;
     record_change(job);
-    add_done(job, selection);
+    add_done(job);
     return true;
   }
 
   Status resume(const Selection& selection) {
     bool any = false;
-    for (const NamedJob& job : selection.jobs) {
-      KLOCK_TRY(was_paused, resume_one(job, selection));
+    for (const SelectedJob& job : selection.jobs) {
+      KLOCK_TRY(was_paused, resume_one(job));
       any |= was_paused;
     }
     if (!any) refuse(selection.is_pattern ? "no matching job is paused" : "it is not paused", {});
     return {};
   }
 
-  void add_done(const NamedJob& job, const Selection& selection) {
+  void add_done(const SelectedJob& job) {
     done_.push_back(job.lock);
-    if (selection.is_pattern) names_ += terminal_safe(shown_job_name(job.lock.name)) + "\n";
+    if (job.by_pattern) names_ += terminal_safe(shown_job_name(job.lock.name)) + "\n";
   }
 
   const PauseRequest& request_;

@@ -50,6 +50,46 @@ def test_a_name_with_a_star_is_literal_if_it_has_run_has_a_key_or_is_paused(stor
     assert store.run("resume", "a*", "b*").status == 0 and pauses(store) == {}
 
 
+@everywhere
+@pytest.mark.parametrize("pattern", ["db[12]", "db?"])
+def test_a_pattern_without_a_star_acts_on_its_jobs_and_on_its_literal_name(anywhere, pattern):
+    shells.run(anywhere, "klock run db2 true; klock run db33 true")
+    anywhere.hold("db1")
+    wait_until(lambda: "db1" in jobs(anywhere), what="the start is recorded")
+    for _ in range(2):
+        done = anywhere.run("pause", pattern, "--for", "1h", "-w", "0")
+        assert (done.status, done.out, set(pauses(anywhere))) == (75, "db1\ndb2\n", {"db1", "db2", pattern})
+    assert [anywhere.run("run", name, "true").status for name in ("db2", pattern, "db33")] == [75, 75, 0]
+    assert [anywhere.run("resume", pattern).status for _ in range(2)] == [0, 1] and pauses(anywhere) == {}
+
+
+def test_a_name_with_brackets_is_only_literal_if_it_has_run_has_a_key_or_matches_nothing(store):
+    shells.run(store, "for name in 'a[1]' a1 b1; do klock run \"$name\" true; done")
+    for words in ["a[1]"], ["--key", "k", "b[1]"], ["c[1]"], ["c[1]"]:
+        done = store.run("pause", *words, "--for", "1h")
+        assert (done.status, done.out) == (0, "")
+    assert list(pauses(store)) == ["a[1]", "b[1]", "c[1]"] and store.run("pause", "no such?", "--for", "1h").status == 64
+
+
+def test_a_user_who_may_not_read_jobs_pauses_the_literal_name(on_redis, make_klock, redis, client):
+    client.execute_command("ACL", "SETUSER", "u", "on", ">pw", *KEYS, *rights("lock"))
+    user = make_klock(f"redis://u:pw@127.0.0.1:{redis.port}")
+    on_redis.run("run", "a1", "true")
+    assert user.run("jobs").status == 77
+    done = user.run("pause", "a[1]", "--for", "1h")
+    assert (done.status, done.out, done.err) == (0, "", "")
+    assert [on_redis.run("run", name, "true").status for name in ("a[1]", "a1")] == [75, 0]
+
+
+@everywhere
+def test_a_pattern_that_shortens_the_pause_of_a_pattern_says_so(anywhere):
+    anywhere.run("run", "db1", "true")
+    told = [anywhere.run("pause", pattern, "--for", time, "-m", f"for {time}").err
+            for pattern, time in [("db*", "2h"), ("*", "3h"), ("*", "3h"), ("db?", "1h")]]
+    assert ["shortened" in text for text in told] == [False, False, False, True]
+    assert re.search("klock: db1: its pause is shortened: .*: for 3h ", told[-1]) and pauses(anywhere)["db1"]["message"] == "for 1h"
+
+
 def test_an_invalid_name_pauses_nothing(store):
     assert store.run("pause", "n", "a b", "--for", "1h").status == 64 and pauses(store) == {}
 

@@ -7,6 +7,8 @@
 #include "util/text/number.hpp"
 #include "util/text/unicode.hpp"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <iterator>
 #include <utility>
@@ -233,7 +235,9 @@ void NewestWins::warn_once(const Status& replaced) {
 }
 
 bool is_replacement(const StopRequest& request) {
-  return !request.released && request.reason.starts_with(k_replaced_by);
+  std::string form = std::string(k_replaced_by) + "?*@?* pid [1-9]* (*), id ";
+  for (std::size_t i = 0; i < Token::k_id_size; ++i) form += "[0-9a-f]";
+  return !request.released && fnmatch(form.c_str(), request.reason.c_str(), 0) == 0;
 }
 
 }  // namespace klock

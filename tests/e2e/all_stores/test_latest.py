@@ -158,6 +158,15 @@ def test_any_other_holder_is_waited_for(anywhere, held, wanted):
 
 
 @with_a_queue
+@pytest.mark.parametrize("reason", ["replaced by the new importer", "replaced by ann@db1 pid 1 (job), id 0123456789ab, as agreed"])
+def test_a_reason_does_not_make_a_forced_release_a_replacement(anywhere, reason):
+    holder = anywhere.hold("n", "--replace")
+    assert anywhere.admin.run("force-release", "--yes", "--reason", reason, "n").status == 0
+    assert holder.wait() == 79 and f"forced the release, reason: {reason}" in holder.err
+    assert results(anywhere.admin) == {"n": (0, 1)}
+
+
+@with_a_queue
 def test_of_racing_replacements_one_runs_to_its_end(anywhere):
     racers = [anywhere.hold("n", "--replace", command=UNTIL_GO)] + [start(anywhere, "--replace", command=f"{UNTIL_GO}; echo ran")
                                                                     for _ in range(6)]

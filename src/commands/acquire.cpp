@@ -5,6 +5,7 @@
 #include "app/acquire/overdue.hpp"
 #include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
+#include "app/nesting/deferred_release.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
@@ -103,6 +104,7 @@ class ShellAcquisition {
     // The store shows the shell's pid, which is the one that an administrator should look for. A detached
     // hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
+    await_deferred_release(context(), claim_.lock);
     has_room_for_token_ = make_room_for_token();
     return context().store->accepts(claim_);
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // `klock release`: ends a script's hold.
+#include "app/nesting/deferred_release.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/script_hold.hpp"
 #include "app/script/release_notice.hpp"
@@ -62,13 +63,14 @@ bool is_left_to_guard(const ScriptHold& held) {
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
 // that step. We suspect such a step if a forced release is under way, or if may_have_step(). Returns
 // false if we suspect no step, or find no keeper on this host. Otherwise asks the keeper to release, waits a
-// limited time for that, and returns true even if the keeper has not released yet.
+// limited time for that, and returns true even if the keeper has not released yet. A repeated release leaves
+// the hold to a keeper that has answered the first.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
   if (state == nullptr || !(state->stop ? !state->stop->released : may_have_step(held.token.token.id())))
     return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
-  if (keepers.empty()) return is_left_to_guard(held);
+  if (keepers.empty()) return is_release_deferred(held.token.token.id()) || is_left_to_guard(held);
   if (!await_keeper(keepers.front(), held.token.token.id(), held))
     held.tell("a step of the script still runs", "the lock is released when that step has ended");
   return true;

@@ -7,6 +7,7 @@
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/keeper/stop_notice.hpp"
+#include "app/nesting/deferred_release.hpp"
 #include "app/stop/stop_wait.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
@@ -204,17 +205,19 @@ class Keeper {
   // KeptWork::prepare_release() asks for a stop. A shell's trap may ask for the release while the step that
   // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
   void on_release(const std::string& why) {
-    const auto answer = [this] {
-      hold_label_ = label_hold(id_for_deferred_release(options_.claim.token.id()));
-    };
-    if (!stop_ && !work_.prepare_release(answer)) release_and_exit(why);
+    if (!stop_ && !work_.prepare_release([this] { answer_release(); })) release_and_exit(why);
     if (!stop_)
       stop(why);
     else
       stop_->spare_shell();
     ended_ = "the hold was released";
     is_release_awaited_ = true;
-    request_.reset();
+  }
+
+  // Lets `klock release` return ahead of the release.
+  void answer_release() {
+    if (!deferral_) deferral_ = above_stdio(announce_deferred_release(options_.claim.token.id()));
+    hold_label_ = label_hold(id_for_deferred_release(options_.claim.token.id()));
   }
 
   void on_klock_release() { on_release("klock release"); }
@@ -364,6 +367,12 @@ class Keeper {
   [[noreturn]] void release_and_exit(std::string why) {
     notice_.withdraw();
     if (!lost_ && !expired_) notice_.await_others();
+    // The sender of a stop request is to hear whether the script has ended, and a trap cannot end before its
+    // `klock release` has returned. If we die meanwhile, the guard must not signal the script.
+    if (request_ && is_release_awaited_) {
+      guard_.dismiss();
+      answer_release();
+    }
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
     const bool warns_first = request_ || (stop_ && !is_release_awaited_ && !lost_ && !expired_);
@@ -405,6 +414,7 @@ class Keeper {
   CallerStderr stderr_;
   Fd terminate_;
   Fd hold_label_;  // shows `force-release --stale` that the hold is alive
+  Fd deferral_;    // see announce_deferred_release()
   Fd timer_;       // counts time in suspend, which poll(2) does not
   std::atomic<Instant> deadline_;
   KeeperGuard guard_;

@@ -3,6 +3,7 @@
 
 #include "app/acquire/make_claim.hpp"
 #include "app/context.hpp"
+#include "app/nesting/deferred_release.hpp"
 #include "config/values/option.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
@@ -70,6 +71,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
+  for (const Claim& one : claims) await_deferred_release(context, one.lock);
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }

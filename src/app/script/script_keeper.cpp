@@ -135,9 +135,9 @@ class Script final : public KeptWork {
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override {
     if (!stop) return std::nullopt;
-    if (stop->has_spared_shell() &&
-        !those_that_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap).empty())
-      return Warning{"the script has survived the stop, and goes on without the lock",
+    const std::vector<ProcessFacts> shell{{.pid = shell_.pid(), .name = {}}};
+    if (stop->has_spared_shell() && !those_that_live_on(shell, k_rest_of_trap).empty())
+      return Warning{"the script has survived the stop: " + describe_survivors(shell),
                      "end its trap with exit"};
     return warn_of_surviving_steps(steps_.survivors());
   }

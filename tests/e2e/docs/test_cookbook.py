@@ -10,8 +10,9 @@ import time
 import pytest
 from support import shells
 from support.cookbook import BLOCK, Kitchen, blocks, cron_command, inline_commands, klock_commands, sections
-from support.proc import wait_until
+from support.proc import wait_until, wipe_out
 from support.records import jobs
+from support.runner import SHORT_LEASE
 
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
 
@@ -33,7 +34,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 30 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 31 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -68,8 +69,8 @@ def test_cache(kitchen, tmp_path):
     assert not kitchen.left_out("Rebuild a cache entry once")
 
 
-def test_at_most_once(kitchen):
-    (code,) = blocks("Pay or send at most once")
+def test_a_payment_that_has_succeeded_is_skipped(kitchen):
+    (code,) = blocks("Skip a payment that has succeeded")
     kitchen.program("pay", code)
     kitchen.program("charge", "exit 3")
     assert kitchen.run("pay", "4711").status == 3
@@ -79,10 +80,37 @@ def test_at_most_once(kitchen):
     (charged,) = kitchen.logged()
     assert re.fullmatch(r"charge --order 4711 --fence \d+", charged)
     assert kitchen.run("pay", "4712").status == 0 and len(kitchen.logged()) == 2
-    show, clear = inline_commands(sections()["Pay or send at most once"])
+    show, clear = inline_commands(sections()["Skip a payment that has succeeded"])
     assert kitchen.shell(show).status == 0 and kitchen.shell(clear).status == 0
     assert kitchen.run("pay", "4711").status == 0 and len(kitchen.logged()) == 3
+    assert not kitchen.left_out("Skip a payment that has succeeded")
+
+
+def test_of_racing_payers_only_one_acts_even_if_it_is_killed(kitchen):
+    (code,) = blocks("Pay or send at most once")
+    kitchen.program("pay", code)
+    kitchen.logs("charge", 'test "$2" != 4711 || exec sleep 1000')
+    payers = [kitchen.start("pay", "4711", KLOCK_TTL=SHORT_LEASE[1]) for _ in range(6)]
+    wait_until(lambda: kitchen.logged() and kitchen.klock.waiters("order:4711") == 5, timeout=20, what="one acts, and five wait")
+    (holder,) = kitchen.klock.state("order:4711")["holders"]
+    (actor,) = [payer for payer in payers if payer.pid == holder["pid"]]
+    wipe_out(actor)
+    assert [payer.wait(20) for payer in payers if payer is not actor] == [1] * 5
+    assert [kitchen.run("pay", order).status for order in ("4711", "4712", "4712")] == [1, 0, 1]
+    assert kitchen.logged() == ["charge --order 4711", "charge --order 4712"]
     assert not kitchen.left_out("Pay or send at most once")
+
+
+def test_a_payer_without_a_store_or_without_its_mark_does_not_act(make_klock, on_redis, redis, tmp_path):
+    kitchen = Kitchen(make_klock(), tmp_path / "kitchen")
+    kitchen.program("pay", *blocks("Pay or send at most once"))
+    kitchen.logs("charge")
+    redis.kill()
+    assert kitchen.run("pay", "1", KLOCK_URL=on_redis.url, KLOCK_IF_UNAVAILABLE="run", KLOCK_STORE_TIMEOUT="200ms").status == 69
+    # The limit is too small for a mark, and for the logs of this test too.
+    kitchen.program("klock", f'exec prlimit --fsize=20 {kitchen.klock.path} "$@"')
+    kitchen.program("charge", "exit 42")
+    assert kitchen.run("pay", "1", KLOCK_URL=f"local:{tmp_path}/locks").status == 1
 
 
 def test_document(redis_kitchen, redis, client):

@@ -5,9 +5,8 @@
 #include "holder/hold_label.hpp"
 #include "output/escape.hpp"
 #include "util/text/number.hpp"
+#include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
-
-#include <fnmatch.h>
 
 #include <algorithm>
 #include <iterator>
@@ -237,7 +236,7 @@ void NewestWins::warn_once(const Status& replaced) {
 bool is_replacement(const StopRequest& request) {
   std::string form = std::string(k_replaced_by) + "?*@?* pid [1-9]* (*), id ";
   for (std::size_t i = 0; i < Token::k_id_size; ++i) form += "[0-9a-f]";
-  return !request.released && fnmatch(form.c_str(), request.reason.c_str(), 0) == 0;
+  return !request.released && matches_pattern(request.reason, form);
 }
 
 }  // namespace klock

@@ -17,27 +17,29 @@ std::string deferral_address(std::string_view id) {
   return "klock-deferred/" + std::string(id);
 }
 
+// The address spares each nested run a search of /proc. But anybody can bind it, so the label decides.
+std::optional<pid_t> deferring_keeper(std::string_view id) {
+  if (!connect_abstract(deferral_address(id), SOCK_DGRAM)) return std::nullopt;
+  for (const pid_t keeper : all_keepers())
+    if (has_hold_label(keeper, id_for_deferred_release(id))) return keeper;
+  return std::nullopt;
+}
+
 }  // namespace
 
 Fd announce_deferred_release(std::string_view id) {
   return bind_abstract(deferral_address(id), SOCK_DGRAM);
 }
 
-// The address spares each nested run a search of /proc. But anybody can bind it, so the label decides.
 bool is_release_deferred(std::string_view id) {
-  return connect_abstract(deferral_address(id), SOCK_DGRAM) &&
-         kept_holds().contains(id_for_deferred_release(id));
+  return deferring_keeper(id).has_value();
 }
 
 void await_deferred_release(const Context& context, const LockName& lock) {
-  for (const Token& token : ancestor_tokens()) {
-    if (!is_release_deferred(token.id()) ||
-        !is_held_with(*context.store, lock, token, context.deadline(), {}).value_or(false))
-      continue;
-    for (const Instant limit = BootClock::now() + k_longest_deferral;
-         is_release_deferred(token.id()) && BootClock::now() < limit;)
-      sleep_until(BootClock::now() + Milliseconds(50), {});
-  }
+  for (const Token& token : ancestor_tokens())
+    if (const auto keeper = deferring_keeper(token.id());
+        keeper && is_held_with(*context.store, lock, token, context.deadline(), {}).value_or(false))
+      await_end_of_label(*keeper, id_for_deferred_release(token.id()), BootClock::now() + k_longest_deferral);
 }
 
 }  // namespace klock

@@ -69,5 +69,5 @@ jobs:
           utf8proc-devel gawk lowdown
       - uses: actions/checkout@v7
       - run: packaging/quickstart
-      - run: cmake -B build && cmake --build build --parallel "$(nproc)" && cmake --install build
+      - run: cmake -B build && cmake --build build --parallel "$(nproc)" && ctest --test-dir build && cmake --install build
       - run: klock run job -- true

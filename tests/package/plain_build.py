@@ -22,6 +22,7 @@ def install(prefix):
     said_by("cmake", "-B", BUILD, "-G", "Unix Makefiles", "-DCMAKE_UNITY_BUILD=OFF", "-DCMAKE_CXX_FLAGS=-O0",
             "-DCMAKE_DISABLE_FIND_PACKAGE_GTest=ON")
     said_by("cmake", "--build", BUILD, "--parallel", str(len(os.sched_getaffinity(0))), timeout=3400)
+    said_by("ctest", "--test-dir", BUILD, "--no-tests=error", "--output-on-failure")
     said_by("cmake", "--install", BUILD, "--prefix", prefix)
     assert (prefix / "share/man/man1/klock.1.gz").exists()
     return prefix / "bin/klock"

@@ -42,7 +42,8 @@ function(klock_append_lua)
     string(CONFIGURE "${code}" code @ONLY)
     string(APPEND lua "${code}")
   endforeach()
-  return(PROPAGATE lua unread)
+  set(lua "${lua}" PARENT_SCOPE)
+  set(unread "${unread}" PARENT_SCOPE)
 endfunction()
 
 # Sets `lua` to the whole text of the script that klock_script() has parsed.
@@ -75,7 +76,7 @@ function(klock_assemble_lua)
     message(FATAL_ERROR "the script ${script} never reads ${unread}")
   endif()
   string(REGEX REPLACE "\n[ \t\n]+" "\n" lua "${lua}")
-  return(PROPAGATE lua)
+  set(lua "${lua}" PARENT_SCOPE)
 endfunction()
 
 # klock_script(SCRIPT TYPE [BASE PART...] [FAST_PATH PART] [LIBRARY PART...] [REPLY_BY FUNCTION] [ARGUMENTS NAME...] [LIST NAME])
@@ -104,7 +105,7 @@ function(klock_script script type)
     string(APPEND members ", ${its_LIST}.value")
   endif()
   string(APPEND scripts_code "  std::vector<std::string_view> argv() const { return argv_of(${members}); }\n};\n\n")
-  return(PROPAGATE scripts_code)
+  set(scripts_code "${scripts_code}" PARENT_SCOPE)
 endfunction()
 
 # Reads DIRECTORY/interface.cmake, and writes the two headers into the directory OUTPUT.

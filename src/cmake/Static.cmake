@@ -58,10 +58,11 @@ function(klock_try_link)
   if(attempt STREQUAL KLOCK_LINKED_BEFORE)
     return()
   endif()
-  try_compile(linked SOURCES ${PROJECT_SOURCE_DIR}/src/store/postgres/wire/library.cpp
-              SOURCE_FROM_CONTENT main.cpp "#include <libpq-fe.h>\nint main() { PQconnectStart(\"\"); }\n"
+  set(trial ${PROJECT_BINARY_DIR}/trial_link)
+  file(WRITE ${trial}/main.cpp "#include <libpq-fe.h>\nint main() { PQconnectStart(\"\"); }\n")
+  try_compile(linked ${trial} SOURCES ${trial}/main.cpp ${PROJECT_SOURCE_DIR}/src/store/postgres/wire/library.cpp
               CMAKE_FLAGS "-DINCLUDE_DIRECTORIES=${PROJECT_SOURCE_DIR}/src;${libpq_INCLUDE_DIRS};${openssl_INCLUDE_DIRS}"
-              COMPILE_DEFINITIONS -DKLOCK_STATIC_LIBPQ LINK_LIBRARIES ${inputs} OUTPUT_VARIABLE output NO_CACHE)
+              COMPILE_DEFINITIONS -DKLOCK_STATIC_LIBPQ LINK_LIBRARIES ${inputs} OUTPUT_VARIABLE output)
   if(linked)
     set(KLOCK_LINKED_BEFORE "${attempt}" CACHE INTERNAL "")
   elseif(output MATCHES "(undefined reference|multiple definition|cannot find|error:)[^\n]*")

@@ -10,14 +10,11 @@
 #include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
-
-extern "C" {  // the header of glibc 2.36 lacks this wrapper (bug 29655)
-#include <sys/pidfd.h>
-}
 
 namespace klock {
 namespace {
@@ -41,8 +38,12 @@ Unexpected<Error> no_process(pid_t pid) {
 
 }  // namespace
 
+Fd open_pidfd(pid_t pid) {
+  return Fd(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
+}
+
 Result<ProcessHandle> ProcessHandle::open(pid_t pid) {
-  Fd fd(pidfd_open(pid, 0));
+  Fd fd = open_pidfd(pid);
   if (fd) return ProcessHandle(pid, std::move(fd));
   // EINVAL and ENOENT mean that `pid` is the id of a thread, not of a process.
   if (errno == ESRCH || errno == EINVAL || errno == ENOENT) return no_process(pid);
@@ -102,7 +103,8 @@ std::string ProcessHandle::program() const {
 }
 
 bool ProcessHandle::send(int signal) const {
-  return pidfd_send_signal(fd_.get(), signal, nullptr, 0) == 0 || (!has_ended() && kill(pid_, signal) == 0);
+  return syscall(SYS_pidfd_send_signal, fd_.get(), signal, nullptr, 0) == 0 ||
+         (!has_ended() && kill(pid_, signal) == 0);
 }
 
 }  // namespace klock

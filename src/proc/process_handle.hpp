@@ -13,6 +13,10 @@
 
 namespace klock {
 
+// pidfd_open(2), for which glibc has no function before 2.36. After a failure the result is empty, and errno
+// is set.
+Fd open_pidfd(pid_t pid);
+
 // The handle uses a pidfd, so that a later process with the same pid is never mistaken for this one. Without
 // pidfds (before Linux 5.3, or denied to a container) it goes by the pid and the start time, and has to be
 // polled with look().

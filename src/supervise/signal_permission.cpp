@@ -2,6 +2,7 @@
 #include "supervise/signal_permission.hpp"
 
 #include "proc/process_facts.hpp"
+#include "proc/process_handle.hpp"
 #include "proc/procfs.hpp"
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
@@ -46,7 +47,7 @@ bool refuses_signals(pid_t pid) {
 // Whether the process has ended. A zombie counts as ended, although it still refuses signals. A pidfd shows
 // this even where /proc hides the process, and so does waitid(2) for our own child.
 bool has_died(pid_t pid) {
-  const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
+  const Fd process = open_pidfd(pid);
   if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
   siginfo_t child{};
   if (waitid(P_PID, static_cast<id_t>(pid), &child, WEXITED | WNOHANG | WNOWAIT) == 0)

@@ -18,7 +18,7 @@ class Scripts:
     def __init__(self, top):
         self.top = top
         shutil.copytree(SOURCE / "store/redis/scripts", top / "scripts")
-        (top / "embed.cmake").write_text(f'cmake_minimum_required(VERSION 3.25)\ninclude("{SOURCE}/cmake/Scripts.cmake")\n'
+        (top / "embed.cmake").write_text(f'cmake_minimum_required(VERSION 3.22)\ninclude("{SOURCE}/cmake/Scripts.cmake")\n'
                                          f'klock_embed_scripts("{top}/scripts" "{top}/store/redis/schema")\n')
 
     def replace(self, name, old, new):

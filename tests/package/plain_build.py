@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The ordinary CMake build, with each file compiled alone: once installed, it takes a lock on every kind of store."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -43,18 +44,25 @@ def check_lock(klock, url):
     said_by("env", "-i", klock, "run", "-n", "--url", url, "job", "--", "true")
 
 
+@contextlib.contextmanager
+def redis_url(directory):
+    server = RedisServer(directory)
+    try:
+        yield server.url
+    finally:
+        server.kill()
+
+
 def main():
     with tempfile.TemporaryDirectory() as name:
         klock = install(pathlib.Path(name) / "prefix")
         check_link(klock)
         check_lock(klock, f"local:{name}")
-        server = RedisServer(name)
-        try:
-            check_lock(klock, server.url)
-        finally:
-            server.kill()
+        with redis_url(name) as url:
+            check_lock(klock, url)
         with Postgres(roles={"app": "secret"}, hba=["host app app 127.0.0.1/32 scram-sha-256"]) as database:
-            check_lock(klock, database.url_of(passfile=password_file(pathlib.Path(name))))
+            url = database.url_of(passfile=password_file(pathlib.Path(name)))
+            check_lock(klock, url)
 
 
 def password_file(directory):

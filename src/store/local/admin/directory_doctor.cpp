@@ -42,7 +42,7 @@ std::string file_system_name(std::uint32_t type) {
        {BTRFS_SUPER_MAGIC, "btrfs"},
        {k_zfs, "zfs"},
        {OVERLAYFS_SUPER_MAGIC, "overlayfs"},
-       {FUSE_SUPER_MAGIC, "fuse"}}};
+       {k_fuse, "fuse"}}};
   for (const auto& [magic, name] : k_names)
     if (magic == type) return name;
   char text[32];

@@ -41,7 +41,7 @@ Status check_file_system(const std::string& path, std::uint32_t type, bool is_de
   };
   if (std::ranges::count(k_network_file_systems, type) > 0)
     return refuse("a network file system, whose locks cannot be trusted");
-  if (type == FUSE_SUPER_MAGIC && !is_default && !is_only_view(mount_of(path).value_or(Mount{}).type))
+  if (type == k_fuse && !is_default && !is_only_view(mount_of(path).value_or(Mount{}).type))
     return refuse("a FUSE file system, whose locks may not reach others who use its files");
   if (type == PROC_SUPER_MAGIC || type == SYSFS_MAGIC || type == CGROUP2_SUPER_MAGIC)
     return refuse("a kernel file system, where no files can be created");

@@ -9,6 +9,9 @@
 
 namespace klock {
 
+// The type of FUSE in statfs(2). <linux/magic.h> names it only since Linux 5.17.
+inline constexpr std::uint32_t k_fuse = 0x65735546;
+
 // The advice for an unusable directory.
 inline constexpr char k_choose_another[] = "choose a directory on a local disk with --url local:/DIR";
 // The advice where the default store is mounted read-only.

@@ -16,6 +16,8 @@ from postgres import Postgres  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
 BUILD = TOP / "build/plain"
+# klock itself reads the password, and no parameter of libpq overrides the others.
+OBEYED = {b"PGPASSWORD", b"PGSERVICE", b"PGTZ", b"PGDATESTYLE", b"PGGEQO"}
 
 
 def install(prefix):
@@ -53,6 +55,17 @@ def redis_url(directory):
         server.kill()
 
 
+def check_variables_are_ignored(klock, url):
+    """With the system's libpq, and with version 18 if tests/fetch-servers has it, the job's PG* variables change no login."""
+    libraries = [*pathlib.Path("/usr/lib").glob("*/libpq.so.5"), *TOP.glob("build/servers/postgres-18/root/lib/libpq.so.5")]
+    for library in libraries:
+        names = set(re.findall(rb"\0(PG[A-Z]+)(?=\0)", library.read_bytes())) - OBEYED
+        assert b"PGSSLMODE" in names, names
+        variables = [name.decode() + "=nonsense" for name in names]
+        said_by("env", "-i", f"LD_LIBRARY_PATH={library.parent}", *variables, klock, "run", "--url", url, "job", "--", "/bin/true")
+    assert libraries
+
+
 def main():
     with tempfile.TemporaryDirectory() as name:
         klock = install(pathlib.Path(name) / "prefix")
@@ -63,6 +76,7 @@ def main():
         with Postgres(roles={"app": "secret"}, hba=["host app app 127.0.0.1/32 scram-sha-256"]) as database:
             url = database.url_of(passfile=password_file(pathlib.Path(name)))
             check_lock(klock, url)
+            check_variables_are_ignored(klock, url)
 
 
 def password_file(directory):

@@ -41,6 +41,16 @@ Io<std::vector<std::string>> addresses_of(const PostgresHost& host, Instant dead
   return look_up(host.name, deadline, interrupt);
 }
 
+// libpq reports no default for the parameters that are named here, although a login fails if they are empty.
+const char* default_of(const PQconninfoOption& option) {
+  const std::string_view keyword = option.keyword;
+  if (option.compiled != nullptr) return option.compiled;
+  if (keyword == "require_auth") return "none,password,md5,scram-sha-256,gss,sspi";
+  if (keyword == "sslcertmode") return "allow";
+  if (keyword == "min_protocol_version" || keyword == "max_protocol_version") return "3.0";
+  return "";
+}
+
 // Gives each parameter that a PG* variable would set its default. A shared libpq sees these variables.
 void override_variables(std::map<std::string, std::string>& parameters) {
   const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption*)> options(PQconninfoParse("", nullptr),
@@ -49,7 +59,7 @@ void override_variables(std::map<std::string, std::string>& parameters) {
   for (const PQconninfoOption* option = options.get(); option->keyword != nullptr; ++option)
     if (option->envvar != nullptr && std::getenv(option->envvar) != nullptr &&
         option->keyword != std::string_view("service"))  // libpq has no value for "no service"
-      parameters.emplace(option->keyword, option->compiled != nullptr ? option->compiled : "");
+      parameters.emplace(option->keyword, default_of(*option));
 }
 
 // Only in this form, and not in an array of parameters, does an empty value override a variable.

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """A clean Debian root. It is made once, from the sources that this machine's apt has, and then unpacked for each use."""
 
+import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -16,6 +18,9 @@ PACKAGES = "systemd,util-linux,passwd"
 SOURCES = "$(ORIGIN) $(CODENAME) $(COMPONENT) $(CREATED_BY) $(REPO_URI)"
 # How this machine gets to its mirror, and whether that may be an old one.
 APT_OPTIONS = re.compile(r"Acquire::(https?::Proxy\S*|Check-\S+) .*")
+
+# How this machine reaches others, and whose certificates it trusts besides Debian's list.
+NETWORK = ["/etc/resolv.conf", "/etc/hosts", "/usr/local/share/ca-certificates"]
 
 
 def lines_of(*command):
@@ -62,3 +67,15 @@ class DebianRoot(Root):
 
     def fill(self):
         subprocess.run(["tar", "-xf", tarball(self.suite), "-C", self.path, "--exclude=./dev/*"], check=True, timeout=300)
+
+    def share_network(self):
+        for name in NETWORK:
+            if os.path.isdir(name):
+                shutil.copytree(name, self.file(name), dirs_exist_ok=True)
+            else:
+                shutil.copy(name, self.file(name))
+
+    def enabled_services(self):
+        """What systemd or SysV init would start at boot."""
+        units = self.run("systemctl", "--root=/", "list-unit-files", "--state=enabled", "--no-legend").splitlines()
+        return {line.split()[0] for line in units} | {link.name for link in self.file("/etc").glob("rc?.d/S*")}

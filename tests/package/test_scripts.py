@@ -2,9 +2,11 @@
 """quickstart, make-packages and the CMake files on systems that lack something. They build a tiny program in place of klock."""
 
 import pathlib
+import re
 import shutil
 import subprocess
 
+import pexpect
 import pytest
 
 from packages import TOP, said_by
@@ -61,6 +63,18 @@ class System:
         assert ran.stdout == ("" if status else "run\njob\n")
         return ran.stderr.splitlines()
 
+    def quickstart_on_a_terminal(self):
+        """The lines that the terminal shows."""
+        said, status = pexpect.run(f"{self.top}/packaging/quickstart job", cwd=self.top, env=self.env, encoding="utf8", timeout=600, withexitstatus=True)
+        assert status == 0, said
+        return said.splitlines()
+
+    def lacks_packages(self, *names):
+        """Has an apt, which fails if it is asked to install something."""
+        self.script("bin/dpkg-query", f'shift 3; for name; do case " {" ".join(names)} " in *" $name "*) ;; *) echo "installed $name"; esac; done')
+        self.script("bin/apt-get", '[ "$2" = update ]')
+        self.script("packaging/fetch-libpq", "")
+
     def is_static(self):
         return "INTERP" not in said_by("readelf", "--program-headers", self.top / "build/release/klock")
 
@@ -76,6 +90,48 @@ def test_without_apt_and_ninja_it_builds_silently(system):
     assert system.quickstart() == []
     assert system.is_static()
     assert not list(system.top.glob("*.log"))
+
+
+@pytest.mark.parametrize("absent", ["ninja", "make"])
+def test_a_terminal_sees_the_steps_and_the_progress_only_when_something_is_built(system, absent):
+    def shape(lines):
+        return [re.sub(r"packaging/quickstart: (step \d) of 4: .*|  \[ *\d+(%)\] klock", r"\1\2", line) for line in lines]
+
+    system.remove(absent)
+    assert shape(system.quickstart_on_a_terminal()) == ["step 1", "step 2", "step 3", "%", "step 4", "%_store_postgres", "run", "job"]
+    assert system.quickstart_on_a_terminal() == ["run", "job"]
+    system.write("src/main.cpp", PROGRAM + "\n")
+    assert shape(system.quickstart_on_a_terminal()) == ["%", "%_store_postgres", "run", "job"]
+
+
+def test_without_arguments_the_steps_are_named_even_without_a_terminal(system):
+    system.write("src/main.cpp", "#error stop\n")
+    lines = system.run("packaging/quickstart", status=70).stderr.splitlines()
+    assert [line.split(": ")[-1] for line in lines[:3]] == ["install the packages", "configure the build", "build klock"]
+
+
+@pytest.mark.parametrize("sudo", [None, "exit 1"], ids=["without sudo", "sudo refuses"])
+def test_an_ordinary_user_gets_a_build_although_an_optional_package_is_missing(system, sudo):
+    system.lacks_packages("ninja-build")
+    system.remove("ninja")
+    if sudo:
+        system.script("bin/sudo", sudo)
+    system.env["EUID"] = "1000"  # bash takes the user's id from the environment.
+    assert "cannot install ninja-build: that needs root or sudo" in system.run("packaging/install-packages", "build", status=69).stderr
+    assert system.quickstart() == []
+
+
+def test_a_package_that_apt_lacks_is_named_and_the_build_goes_on(system):
+    system.write("packaging/debian-packages", "build no-such-package\n")
+    system.lacks_packages("no-such-package")
+    system.script("bin/sudo", 'exec "$@"')
+    assert "packaging/quickstart: cannot install no-such-package: apt has no such package; going on without" in system.quickstart_on_a_terminal()
+
+
+def test_later_output_does_not_overwrite_that_of_install_packages(system):
+    system.run("sh", "-c", "{ packaging/install-packages build; echo later >&2; } 2>said")
+    first, second = (system.top / "said").read_text().splitlines()
+    assert first.startswith("packaging/install-packages: there is no apt") and second == "later"
 
 
 def test_a_missing_archive_gives_a_dynamic_program_but_no_package(system):

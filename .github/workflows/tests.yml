@@ -55,6 +55,16 @@ jobs:
       - run: packaging/quickstart
       - run: tests/run
 
+  dockerfile:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - run: docker build --target binary --output . .
+      - run: tests/smoke "$PWD/klock"
+      - run: docker build --tag klock .
+      - run: docker run --rm klock run job -- true
+
   fedora:
     runs-on: ubuntu-24.04
     timeout-minutes: 45

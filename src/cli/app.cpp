@@ -1,87 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "cli/app.hpp"
 
-#include "config/setting_table.hpp"
-
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
 
 #include <map>
-#include <utility>
 
 namespace klock {
 namespace {
-
-constexpr std::size_t k_help_width = 80;
-
-// The option's label in --help, such as "-w, --wait D".
-std::string label_of(const Option& option) {
-  std::string label = option.written();
-  if (option.letter != 0 && !option.name.empty()) label.insert(0, {'-', option.letter, ',', ' '});
-  return option.is_switch() ? label : label + ' ' + option.value.placeholder();
-}
-
-// A line of --help in two columns; two lines if `label` is too long for its column.
-std::string help_row(std::string_view label, std::string_view text) {
-  constexpr std::size_t k_column = 30;
-  std::string row = "  " + std::string(label);
-  if (row.size() + 2 > k_column)
-    row.append("\n").append(k_column, ' ');
-  else
-    row.resize(k_column, ' ');
-  return row.append(text) + '\n';
-}
-
-// Whether the help of a subcommand lists `option` by name only, because `klock --help` explains it. The
-// exception is --json, which the subcommands that print JSON explain themselves.
-bool is_only_named(const Syntax& syntax, const Option& option) {
-  if (syntax.command.empty() || !use_in(*find_syntax({}), option)) return false;
-  return option.name != "json" || !has_item(option.offered_in, syntax.command);
-}
-
-std::string explained_options(const Syntax& syntax) {
-  std::map<Heading, std::string> rows;
-  for (const Option* option : options_of(syntax)) {
-    if (is_only_named(syntax, *option)) continue;
-    const OptionUse& use = *use_in(syntax, *option);
-    const bool is_own_json = option->name == "json" && !syntax.command.empty();
-    rows[is_own_json ? Heading::output : use.heading] +=
-        help_row((option->letter == 0 ? "    " : "") + label_of(*option),
-                 is_own_json ? std::string(use.alone) : option->help(use));
-  }
-  std::string text;
-  for (const auto& [heading, lines] : rows) text.append("\n").append(title_of(heading)) += ":\n" + lines;
-  return text;
-}
-
-std::string named_options(const Syntax& syntax) {
-  std::string text;
-  std::string line;
-  for (const Option* option : options_of(syntax)) {
-    if (!is_only_named(syntax, *option)) continue;
-    const std::string label = "  " + label_of(*option);
-    if (line.size() + label.size() > k_help_width) text += std::exchange(line, {}) + '\n';
-    line += label;
-  }
-  return line.empty() ? line : "\nCommon options ('klock --help' explains them):\n" + text + line + '\n';
-}
-
-// The settings' environment variables, as many per line as fit.
-std::string variable_lines() {
-  std::string lines;
-  std::string line;
-  std::string remark = "  like the matching options";
-  for (const std::string_view variable : setting_variables()) {
-    if (line.size() + 2 + variable.size() + remark.size() > k_help_width) {
-      lines += line + remark + '\n';
-      line.clear();
-      remark = "   the same";
-    }
-    line.append(line.empty() ? "  " : ", ").append(variable);
-  }
-  return lines + line + remark;
-}
 
 // Registers one of our options with CLI11.
 CLI::Option* add(CLI::App& app, const Option& option) {
@@ -166,20 +93,6 @@ Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& wo
   last.value = *next;
   parsed.took_next = true;
   return parsed;
-}
-
-std::string help_text(const Syntax& syntax) {
-  std::string text = "Usage: klock ";
-  if (!syntax.command.empty()) text.append(syntax.command) += ' ';
-  text.append(syntax.usage) += '\n';
-  if (syntax.command.empty()) text.append(syntax.summary) += '\n';
-  text.append("\nExamples:\n").append(syntax.examples);
-  if (syntax.command.empty()) {
-    text += "\nCommands:\n";
-    for (const Syntax& command : subcommands()) text += help_row(command.command, command.summary);
-  }
-  text += explained_options(syntax) + named_options(syntax);
-  return syntax.notes.empty() ? text : text + '\n' + filled(syntax.notes, variable_lines());
 }
 
 }  // namespace klock

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Parses single option words with the CLI11 library, and formats --help. Only app.cpp includes CLI11, because
-// CLI11 takes long to compile.
+// Parses single option words with the CLI11 library. Only app.cpp includes CLI11, because CLI11 takes long to
+// compile.
 #pragma once
 
 #include "cli/options.hpp"
@@ -31,9 +31,5 @@ struct OptionWord {
 // like. CLI11 gets one word at a time, because it does not stop at --help or at an unknown option, and does
 // not tell which word it has reached. Errors (usage): a value that is missing or not wanted.
 Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
-
-// What `--help` prints: the usage line, examples, the subcommand's own options under their headings, the
-// names of the options that all subcommands share, and notes.
-std::string help_text(const Syntax& syntax);
 
 }  // namespace klock

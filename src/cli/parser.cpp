@@ -3,6 +3,7 @@
 
 #include "cli/app.hpp"
 #include "cli/given.hpp"
+#include "cli/help.hpp"
 #include "cli/requests.hpp"
 #include "cli/unknown_word.hpp"
 #include "cli/version.hpp"

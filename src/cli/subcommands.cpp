@@ -15,8 +15,8 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_main_notes =
-    R"(Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
-~/.config/klock or /etc/klock):
+    R"(The store is where the locks are kept. Name it with --url, KLOCK_URL, or
+url = "..." in klock.toml (in ~/.config/klock or /etc/klock):
   local:                                  this host only (the default)
   postgres://USER@HOST:5432/DATABASE      PostgreSQL
   redis://HOST:6379/0                     Redis or Valkey
@@ -26,30 +26,30 @@ constexpr std::string_view k_main_notes =
   redis-cluster://HOST1,HOST2             Redis Cluster
   redlock://HOST1,HOST2,HOST3             a majority of independent servers
 
-'klock COMMAND --help' and klock(1) have the details.
+'klock COMMAND --help' and 'man klock' have the details.
 )";
 
 constexpr std::string_view k_run_notes =
-    R"(NAME is the first word that is not an option. The first other word after it,
-or everything after the first --, is the command, passed on as it is.
-D: 500ms, 15s, 2m, 1.5h, 1h30m, 1d; a bare number is seconds.
+    R"(NAME is the lock's name, which you choose. The command begins after --, or else
+at the next word that is not an option, and is passed on as it is.
+On a server, the lock has a lease, which klock renews while the command runs.
 
 Exit status:
   N         the command's own status; 128+S if it died of signal S
-  64        usage
+  64        wrong usage
   69        store unreachable
   70, 71    internal error, operating system error
   75        busy: not acquired in the time given (-E changes it)
-  76        a holder is overdue (--overdue)
-  77, 78    store refused us, configuration wrong
-  79        the lease was lost or forced while the command ran
+  76        the holder has had the lock for longer than --overdue
+  77, 78    store refused access, configuration wrong
+  79        lease lost, or command stopped by force-release or --replace
   124       --max-hold reached
   126, 127  command not executable, not found
   128+S     interrupted by signal S while waiting
+)";
 
-Environment:
-{}
-  KLOCK_PASSWORD_FILE, REDISCLI_AUTH                the store's password
+constexpr std::string_view k_run_environment =
+    R"(  KLOCK_PASSWORD_FILE, REDISCLI_AUTH, PGPASSWORD    the store's password
   KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE  given to the command
   KLOCK_ITEM                                        given to it with --one-of
   KLOCK_HELD, KLOCK_PLACES                          given to it for nested runs
@@ -57,105 +57,105 @@ Environment:
 
 constexpr std::string_view k_each_notes =
     R"(The items are the lines of standard input. The command gets an item in place of
-each pair of empty braces, or else as its last argument; with -c, write
-"$KLOCK_ITEM". An item that succeeds is marked as done. All calls with the same
-NAME and store share the work, and a later call does only what is left.
+each {}, or else as its last argument; with -c, write "$KLOCK_ITEM".
+An item that succeeds is marked as done. All calls with the same NAME and store
+share the work, and a later call does only what is left.
 Marks with and without --changed are separate, so give it from the first call.
 
 Exit status:
   0         every item is done, by whichever host
   1         --clear has found no mark
-  64, 65    usage, bad list
+  64, 65    wrong usage, bad list
   69        store unreachable
   75        items are left: busy, paused, changed or missing (-E changes it)
-  76        a holder is overdue (--overdue)
-  77, 78    store refused us, configuration wrong
-  79        the hold of NAME was lost or forced
+  76        the holder has had the lock for longer than --overdue
+  77, 78    store refused access, configuration wrong
+  79        the lease was lost, or force-release stopped the call
   123       an item has failed
   128+S     ended by signal S
 )";
 
 constexpr std::string_view k_flock_notes =
-    R"(Locks FILE as flock(1) does, and then its real path in the store. So the line
-excludes all hosts, not only this one; with --url local: only this one.
-Options end at FILE. Here --verbose prints what flock(1) prints.
+    R"(Locks FILE as flock(1) does, and also takes a lock in the store that is named
+after the file's real path. With a server, that lock holds on all hosts.
+Options must come before FILE. --verbose prints what flock(1) prints.
 
 Exit status:
   N         the command's own status; 128+S if it died of signal S
   1         busy (-E changes it)
-  64        usage
+  64        wrong usage
   65        bad descriptor
   66, 73    the file cannot be opened, cannot be created
   69        the command cannot be run, or store unreachable
-  77, 78    store refused us, configuration wrong
-  79        the lease was lost or forced while the command ran
+  77, 78    store refused access, configuration wrong
+  79        the lease was lost, or force-release stopped the command
 )";
 
 constexpr std::string_view k_acquire_notes =
-    R"=(It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
-KLOCK_HELD and KLOCK_PLACES, and with --one-of of KLOCK_ITEM. If it fails, it
-prints a command that fails with the same exit status.
-A small process keeps the lock until the shell that reads this ends, or until
-klock release NAME.
+    R"=(Prints shell code for eval, which sets KLOCK_TOKEN and the other variables that
+'klock run' gives to its command. After a failure, the code makes eval fail.
+A background process keeps the lock until the script ends, or until
+'klock release NAME'.
 
 Exit status:
   0         acquired
-  64        usage
+  64        wrong usage
   69        store unreachable
   70, 71    internal error, operating system error
   75        busy: not acquired in the time given (-E changes it)
-  76        a holder is overdue (--overdue)
-  77, 78    store refused us, configuration wrong
+  76        the holder has had the lock for longer than --overdue
+  77, 78    store refused access, configuration wrong
   128+S     interrupted by signal S while waiting
 )=";
 
 constexpr std::string_view k_holding_notes =
-    R"(The token comes from --token, --token-file or KLOCK_TOKEN, which klock acquire
-sets. Other users can see the value of --token. If this shell or command holds
-the lock, you need not repeat the store, prefix and key.
+    R"(A token proves that you hold the lock. 'klock acquire' and 'klock run' put it
+into KLOCK_TOKEN. Other users can see the value of --token. If this shell or
+command holds the lock, you need not repeat the store, prefix and key.
 
 Exit status:
-  0         yes, done
+  0         success
   1         the lock is not held with this token (any more)
-  64        usage, no token
+  64        wrong usage, or no token
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_wait_notes =
-    R"(It does not take the lock: somebody else may have it a moment later.
+    R"(wait does not take the lock, so somebody else may have it a moment later.
 
 Exit status:
-  0         it is free
-  64        usage
+  0         the lock is free
+  64        wrong usage
   69        store unreachable
   75        not free in the time given (-E changes it)
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
   128+S     interrupted by signal S
 )";
 
-constexpr std::string_view k_status_notes = R"(Without NAME: every lock that klock list shows.
+constexpr std::string_view k_status_notes = R"(Without NAME, shows every lock that is in use.
 
 Exit status:
-  0         at least one of them is held
-  1         none is
-  64        usage
+  0         at least one of the locks is held
+  1         none of the locks is held
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
-constexpr std::string_view k_list_notes = R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
+constexpr std::string_view k_list_notes =
+    R"(PATTERN is a shell pattern such as 'backup:*'. The default is all.
 --older-than leaves out holds of unknown age, such as those of other programs.
 
 Exit status:
   0         done, also when there is nothing to show
-  64        usage
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_watch_notes =
-    R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
+    R"(PATTERN is a shell pattern such as 'backup:*'. The default is all.
 
 Keys:
   q, Esc        quit (so does Ctrl-C)
@@ -166,22 +166,23 @@ Keys:
 
 Exit status:
   0         quit with a key, or printed once
-  64        usage; no terminal and no --once
+  64        wrong usage, or no terminal and no --once
   69        store unreachable at the start
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
   128+S     ended by signal S (130: Ctrl-C)
 )";
 
 constexpr std::string_view k_once_notes =
-    R"(KEY is as in 'klock run --once KEY NAME'. show prints who completed it and
-when; clear removes the mark, so that the work is done again.
+    R"('klock run --once KEY NAME' marks KEY as done when its command succeeds. show
+prints who did the work and when. clear removes the mark, so that the next run
+does the work again.
 
 Exit status:
   0         shown, or removed
   1         there is no such mark
-  64        usage
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_doctor_notes =
@@ -192,29 +193,29 @@ Exit status:
   0         nothing to worry about
   1         warnings
   2         dangers: locks do not work, or two clients may hold the same lock
-  64        usage
+  64        wrong usage
   69        store unreachable
   77, 78    store refused the login, configuration wrong
 )";
 
 constexpr std::string_view k_log_notes =
-    R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line per
-event, oldest first; with --json one JSON object per line. Events: waiting,
-acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
-forced, lost, expired, degraded, reconnected, stop_requested, paused,
-resumed. The log has a size limit: old events are dropped.
+    R"(NAME may be a shell pattern such as 'backup:*'. The default is all.
+Prints a line for each event, oldest first: waiting, acquired, timed_out,
+gave_up, skipped, renewed_late, reclaimed, released, forced, lost, expired,
+degraded, reconnected, stop_requested, paused, resumed. 'man klock-events'
+explains them. The log has a size limit, so old events are dropped.
 TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
 '2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).
 
 Exit status:
   0         done, also when there is nothing to show
-  64        usage
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_jobs_notes =
-    R"(A job is a name under which run, each, or flock with a command has run. Its
+    R"(A job is a name under which run, each or flock has run a command. A job's
 state is paused, late (see run --expect), running, failed, ok or new. RECENT has
 the last results, the newest on the right: + is a success, and x a failure.
 
@@ -222,51 +223,52 @@ Exit status:
   0         done, also when there is nothing to show
   1         with --check: a job was reported, or a PATTERN matches no job with
             an expectation; with --forget: there is no such job
-  64        usage
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_pause_notes =
-    R"(During a pause, run, acquire and flock give up as for a busy lock. The present
-holder goes on; force-release stops it. A NAME with *, ? or [ is a pattern for
-the recorded jobs. A pattern never shortens or ends a pause made by name.
+    R"(During a pause, a new run of the job gives up as if its lock were busy. A run
+that is under way goes on; force-release stops it. A NAME with *, ? or [ is a
+pattern for the jobs that 'klock jobs' shows. A pattern never shortens or ends
+a pause that was made by name.
 
 Exit status:
   0         done
   1         a pattern matches no job; resume: the job was not paused
-  64        usage
+  64        wrong usage
   69        store unreachable
   75        pause -w: a job still runs; the pauses stay
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_stats_notes =
-    R"(GROUP may be a shell pattern; without it: all. A group is the part before the
-first colon of a name, or the value of --group. Shows how often runs succeeded
-and failed, how often locks were taken, busy, lost and so on, the wait and hold
-times, and advice. With --expect it is silent as long as all is well.
+    R"(Shows how often runs succeeded and failed, how often locks were busy or lost,
+and how long they were waited for and held. Locks are counted in groups: by the
+part of the name before the first colon, or by --group. GROUP may be a shell
+pattern. The default is all. With --expect, prints nothing if all is well.
 
 Exit status:
   0         done, also when there is nothing to show
   1         --expect: a group has had no success, or no group matches
-  64        usage
+  64        wrong usage
   69        store unreachable
-  77, 78    store refused us, configuration wrong
+  77, 78    store refused access, configuration wrong
 )";
 
 constexpr std::string_view k_force_notes =
-    R"(Shows who holds NAME, asks that klock to stop its command and to release, and
-waits for it, so that nothing overlaps. Needs --yes where there is no terminal.
-If there are several holds, it ends all of them, or the one that --id names.
+    R"(Shows who holds NAME, and asks you to confirm; without a terminal, give --yes.
+The holder, on any host, then stops its command and releases the lock, so the
+next job does not overlap. Without --id, every holder of NAME is stopped.
 
 Exit status:
   0         done
-  1         nobody holds it, or it was refused
-  64        usage
+  1         nobody holds the lock, or nothing was released
+  64        wrong usage
   69        store unreachable
-  75        no answer from the holder within -w
-  77, 78    store refused us, configuration wrong
+  75        the holder has not stopped within -w
+  77, 78    store refused access, configuration wrong
 )";
 
 template <auto make_request, auto command>
@@ -277,13 +279,20 @@ Result<int> perform(const ParsedWords& words) {
 }
 
 constexpr Syntax k_main{.usage = "COMMAND ...",
-                        .summary = "Runs commands under named locks that hold across machines.",
+                        .summary = "run commands under named locks that hold across machines",
                         .examples =
                             "  klock run nightly -- ./job.sh           wait for the lock, then run the job\n"
                             "  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held\n"
                             "  klock status nightly                    show who holds it and who waits\n",
                         .notes = k_main_notes,
                         .words = Words::subcommand};
+
+constexpr SubcommandGroup k_groups[] = {
+    {"Run commands under a lock", "run, each, flock"},
+    {"Lock a part of a shell script", "acquire, release, check, renew, wait"},
+    {"Look at locks and jobs", "status, list, watch, jobs, log, stats"},
+    {"Stop, postpone or repeat a job", "force-release, pause, resume, once"},
+    {"Set up", "doctor, completion"}};
 
 constexpr Syntax k_subcommands[] = {
     {.command = "run",
@@ -293,6 +302,7 @@ constexpr Syntax k_subcommands[] = {
                  "  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held\n"
                  "  klock run -w 10m nightly -- ./job.sh    wait at most ten minutes\n",
      .notes = k_run_notes,
+     .environment = k_run_environment,
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
      .perform = perform<run_request, run>},
@@ -313,7 +323,7 @@ constexpr Syntax k_subcommands[] = {
               "       klock flock [OPTIONS] FILE|DIR -c 'SHELL COMMAND'\n"
               "       klock flock [OPTIONS] FD\n"
               "       klock flock [OPTIONS] --fd FD COMMAND [ARG...]",
-     .summary = "flock(1), but for all hosts",
+     .summary = "act as flock(1), but for all hosts",
      .examples = "  klock flock -n /var/lock/job.lock ./job.sh\n"
                  "  ( klock flock -n 9 || exit 1; ./job.sh ) 9>/var/lock/job.lock\n",
      .notes = k_flock_notes,
@@ -322,7 +332,7 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<flock_request, flock_command>},
     {.command = "acquire",
      .usage = "[OPTIONS] NAME",
-     .summary = "take a lock for a shell script",
+     .summary = "take a lock until the script releases it or ends",
      .examples = "  lock=$(klock acquire nightly) && eval \"$lock\" || exit\n"
                  "  set lock (klock acquire --shell fish nightly); and eval $lock; or exit  # fish\n",
      .notes = k_acquire_notes,
@@ -330,22 +340,22 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<acquire_request, acquire>},
     {.command = "renew",
      .usage = "[OPTIONS] NAME",
-     .summary = "extend the lease of a hold",
+     .summary = "extend the lease of a lock that you hold",
      .examples = "  klock renew --ttl 10m nightly           let the lease last ten minutes\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, renew>},
     {.command = "check",
      .usage = "[OPTIONS] NAME",
-     .summary = "check that a hold is still valid",
+     .summary = "check that you still hold a lock",
      .examples = "  klock check --left 5s nightly || exit   go on only with 5 seconds to spare\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, check>},
     {.command = "release",
      .usage = "[OPTIONS] NAME",
-     .summary = "end a hold",
-     .examples = "  klock release nightly                   end the hold of this script\n",
+     .summary = "release a lock that you hold",
+     .examples = "  klock release nightly                   release the lock of this script\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, release>},
@@ -381,7 +391,7 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<watch_request, watch>},
     {.command = "force-release",
      .usage = "[OPTIONS] NAME",
-     .summary = "end somebody else's hold",
+     .summary = "stop the holder of a lock, and free the lock",
      .examples = "  klock force-release nightly             ask, stop the job, free the lock\n",
      .notes = k_force_notes,
      .operands = {a_lock()},
@@ -399,7 +409,7 @@ constexpr Syntax k_subcommands[] = {
      .summary = "show the last runs of every job, from all hosts",
      .examples = "  klock jobs                              which jobs ran, and which failed\n"
                  "  klock jobs --failed                     why they failed\n"
-                 "  klock jobs --check --failed nightly     fail if it is failed, late or missing\n",
+                 "  klock jobs --check --failed nightly     exit 1 if failed, late or missing\n",
      .notes = k_jobs_notes,
      .operands = {a_lock()},
      .operand_repeats = true,
@@ -407,8 +417,8 @@ constexpr Syntax k_subcommands[] = {
     {.command = "pause",
      .usage = "[OPTIONS] --for D NAME...",
      .summary = "keep a job from starting for a while",
-     .examples = "  klock pause mailing --for 12h           not tonight\n"
-                 "  klock pause '*' --for 2h -w 30m         all jobs, and wait for their end\n",
+     .examples = "  klock pause mailing --for 12h           skip the job tonight\n"
+                 "  klock pause '*' --for 2h -w 30m         pause all jobs, wait until none runs\n",
      .notes = k_pause_notes,
      .operands = {a_lock()},
      .operand_repeats = true,
@@ -424,15 +434,15 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<resume_request, resume_job>},
     {.command = "stats",
      .usage = "[OPTIONS] [GROUP]",
-     .summary = "show how locks are used, with advice",
+     .summary = "show statistics of locks, with advice",
      .examples = "  klock stats                             all groups\n"
-                 "  klock stats --expect 26h nightly        fail without a success in 26 hours\n",
+                 "  klock stats --expect 26h nightly        exit 1 without a success in 26 hours\n",
      .notes = k_stats_notes,
      .operands = {a_text("GROUP", "group")},
      .perform = perform<stats_request, stats>},
     {.command = "once",
      .usage = "[OPTIONS] show|clear NAME KEY",
-     .summary = "show or clear the mark of once-only work",
+     .summary = "show or clear the mark that run --once has set",
      .examples = "  klock once show nightly 2026-12-25      who did the work, and when\n"
                  "  klock once clear nightly 2026-12-25     let the work be done again\n",
      .notes = k_once_notes,
@@ -453,6 +463,10 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<completion_request, print_text>}};
 
 }  // namespace
+
+std::span<const SubcommandGroup> subcommand_groups() {
+  return k_groups;
+}
 
 std::span<const Syntax> subcommands() {
   return k_subcommands;

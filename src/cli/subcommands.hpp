@@ -25,9 +25,11 @@ enum class Words {
 struct Syntax {
   std::string_view command = {};  // empty: klock itself
   std::string_view usage;         // the text after "klock COMMAND" in the usage line
-  std::string_view summary;
-  std::string_view examples;    // the "Examples:" part of --help: whole lines, indented
-  std::string_view notes = {};  // the end of --help; {} is replaced by the settings' variables
+  std::string_view summary;       // an imperative in lower case, without a full stop
+  std::string_view examples;      // the "Examples:" part of --help: whole lines, indented
+  std::string_view notes = {};    // follows the options in --help
+  // If not empty, --help ends with the settings' variables and then these lines.
+  std::string_view environment = {};
   Words words = Words::operands;
   ShortList<ValueForm, 3> operands = {};  // what shell completion offers for each operand
   bool operand_repeats = false;           // the only operand may be repeated
@@ -39,6 +41,13 @@ struct Syntax {
 // Returns nullptr if `command` is not a subcommand. An empty `command` gives the syntax of klock itself.
 const Syntax* find_syntax(std::string_view command);
 std::span<const Syntax> subcommands();
+
+// A heading of `klock --help`. Each subcommand stands under exactly one.
+struct SubcommandGroup {
+  std::string_view title;
+  std::string_view subcommands;  // a comma-separated list
+};
+std::span<const SubcommandGroup> subcommand_groups();
 
 // Writes `text` to standard output, and a message to stderr if that fails. Returns the exit status. For
 // subcommands that only print.

@@ -15,11 +15,6 @@ import surfaces
 KLOCK = os.environ["KLOCK"]
 COMPLETIONS = surfaces.ROOT / "completions"
 FILES = {"bash": "klock.bash", "zsh": "_klock", "fish": "klock.fish"}
-# Accepted everywhere, but offered only where they mean something.
-NOT_OFFERED = {
-    "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "completion"},
-    "--key": {"each", "flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
-}
 
 ASK_BASH = r"""
 source "$1"
@@ -85,7 +80,7 @@ def check_options(found, env):
     everywhere = surfaces.help_options(surfaces.help_text())
     for subcommand in surfaces.SUBCOMMANDS:
         options = {**everywhere, **surfaces.help_options(surfaces.help_text(subcommand))}
-        wanted = {option for option in options if subcommand not in NOT_OFFERED.get(option, ())}
+        wanted = set(surfaces.offered(options, subcommand))
         long_ones = {option for option in wanted if option.startswith("--")}
         line = f"klock {subcommand} -"
         expect(found, "bash", line, ask_bash(line, env), wanted)

@@ -46,7 +46,7 @@ def compare_help_with_man(helps, pages):
             continue
         if subcommand != "completion":  # which has no store
             common = {option: value for option, value in options.items() if option in helps[None]}
-            found += differences(common, f"klock {subcommand} --help", helps[None], "klock --help")
+            found += differences(common, f"klock {subcommand} --help", surfaces.offered(helps[None], subcommand), "klock --help")
         own = {option: value for option, value in options.items() if option not in helps[None]}
         described = options_of(pages, subcommand)
         found += differences(own, f"klock {subcommand} --help", described, f"klock-{subcommand}(1)")
@@ -152,13 +152,14 @@ def self_test():
     assert len(inventions({"-a": True, "-b": True}, "l", {"-b": False, "-c": True}, "r")) == 2
     helps = {None: surfaces.man_options(pages["klock(1)"])}
     for subcommand in surfaces.SUBCOMMANDS:
-        helps[subcommand] = {**helps[None], **options_of(pages, subcommand)}
+        helps[subcommand] = {**surfaces.offered(helps[None], subcommand), **options_of(pages, subcommand)}
     assert not compare_help_with_man(helps, pages)
     del helps["run"]["--ttl"]
     helps["list"]["--new"] = False
     helps["completion"]["--new"] = False
     del helps["status"]["--url"]
-    assert len(compare_help_with_man(helps, pages)) == 4
+    helps["each"]["--key"] = True
+    assert len(compare_help_with_man(helps, pages)) == 5
     top_help = "".join(f"  {subcommand}  x\n" for subcommand in surfaces.SUBCOMMANDS)
     assert not compare_subcommands(top_help, pages)
     assert len(compare_subcommands(top_help + "  new  x\n", pages)) == 1

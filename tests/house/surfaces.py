@@ -12,6 +12,15 @@ SUBCOMMANDS = (
     "run", "each", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
     "jobs", "pause", "resume", "once", "doctor", "completion"
 )
+# Parsed everywhere, but offered only where they mean something.
+NOT_OFFERED = {
+    "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "completion"},
+    "--key": {"each", "flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
+}
+
+
+def offered(options, subcommand):
+    return {option: value for option, value in options.items() if subcommand not in NOT_OFFERED.get(option, ())}
 
 
 def help_text(subcommand=None):

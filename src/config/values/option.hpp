@@ -83,7 +83,7 @@ struct OptionUse {
   std::string_view subcommands;  // a comma-separated list
   Heading heading;
   int place;                    // the option's position under the heading
-  std::string_view help;        // one line of text; {} is replaced by the default value
+  std::string_view help;        // without line breaks; {} is replaced by the default value
   std::string_view alone = {};  // if not empty, completion shows this text instead of `help`
 };
 
@@ -120,7 +120,8 @@ struct Option {
 
   Trait trait = Trait::none;
   std::string_view one_of = {};  // a group's name; once one option of it is typed, completion omits the rest
-  std::string_view offered_in = {};  // if not empty, completion offers the option only in these subcommands
+  // For a common option: if not empty, --help and completion offer the option only in these subcommands.
+  std::string_view offered_in = {};
   ShortList<OptionUse, 3> uses = {};
 
   bool is_switch() const { return value.toml == TomlType::on_off; }

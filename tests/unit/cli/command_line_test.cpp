@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "cli/help.hpp"
 #include "cli/requests.hpp"
 #include "config/values/nearest.hpp"
 #include "util/text/split.hpp"
@@ -316,11 +317,36 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
     std::string words = text;
     std::replace(words.begin(), words.end(), '\n', ' ');
     for (const Option* option : options_of(syntax)) {
+      if (!option->offered_in.empty()) continue;  // see the next test
       const std::string written =
           " " + option->written() + " " + (option->name.empty() ? option->value.placeholder() : "");
       EXPECT_TRUE(has_words(words, written)) << written;
     }
   }
+}
+
+TEST(Help, NamesKeyAndJsonOnlyWhereTheyApply) {
+  const auto names = [](const char* command, const char* option) {
+    return has_words(help_text(*find_syntax(command)), option);
+  };
+  for (const char* command : {"", "run", "status", "pause"}) EXPECT_TRUE(names(command, "--key")) << command;
+  for (const char* command : {"each", "flock", "list", "jobs"})
+    EXPECT_FALSE(names(command, "--key")) << command;
+  for (const char* command : {"", "run", "each", "list"}) EXPECT_TRUE(names(command, "--json")) << command;
+  for (const char* command : {"watch", "acquire"}) EXPECT_FALSE(names(command, "--json")) << command;
+}
+
+TEST(Help, ListsEachSubcommandInExactlyOneGroup) {
+  std::vector<std::string_view> all;
+  std::vector<std::string_view> grouped;
+  for (const Syntax& syntax : subcommands()) all.push_back(syntax.command);
+  for (const SubcommandGroup& group : subcommand_groups())
+    for (const std::string_view name : items_of(group.subcommands)) grouped.push_back(name);
+  EXPECT_TRUE(std::ranges::is_permutation(all, grouped));
+}
+
+TEST(Help, OfEachShowsTheBracesForAnItem) {
+  EXPECT_TRUE(has_words(help_text(*find_syntax("each")), "each {}, or else"));
 }
 
 TEST(Help, NamesUrlsThatAreWellFormed) {

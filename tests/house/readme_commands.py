@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""The README is short and links every manual page; its klock commands work, and print what it shows. The commands that
+"""The README is short, wraps its prose, and links every manual page; its klock commands work, and print what it shows. The commands that
 build and install are run by other tests, and no command is left out.
 
---self-test: a wrong command, a wrong output and a command that nothing runs are found."""
+--self-test: a wrong command, a wrong output, a command that nothing runs, and too much text are found."""
 
 import os
 import pathlib
@@ -19,8 +19,9 @@ from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
-MOST_LINES = 132
-VARYING = {r"backup:\S+": "BACKUP", r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
+MOST_WORDS = 2000
+WIDEST_PROSE = 120
+VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
            r"(?<=\S) +": " ", r"\++": "+"}
 
@@ -28,6 +29,9 @@ VARYING = {r"backup:\S+": "BACKUP", r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@
 ELSEWHERE = {
     "packaging/quickstart": ("tests/package/packages.py", 'said_by("packaging/quickstart")'),
     "sudo cmake --install build/release": ("tests/package/packages.py", '"cmake", "--install", "build/release"'),
+    "cmake --install build/release --prefix ~/.local": ("tests/package/packages.py", '"build/release", "--prefix"'),
+    "docker build --target binary --output . .": (".github/workflows/tests.yml", "docker build --target binary --output . .\n"),
+    "docker build --tag klock .": (".github/workflows/tests.yml", "docker build --tag klock .\n"),
     "packaging/make-packages build/packages": ("tests/package/packages.py", 'said_by(TOP / "packaging/make-packages"'),
     "cmake -B build && cmake --build build && sudo cmake --install build": ("tests/package/plain_build.py", '"cmake", "--install"'),
     "man klock": ("tests/package/packages.py", '"man", "klock"'),
@@ -99,8 +103,8 @@ def set_up(reader, text):
     output, status = reader.run("klock doctor")
     if status not in (0, 1):  # a server that has just started gets a warning
         yield f"klock doctor: {output}"
-    yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){5}(.*)$", text, re.M))
-    reader.run('klock run --expect 1ms --output backup.log "backup:$(hostname)" -c '
+    yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){0,5}(klock .*)$", text, re.M))
+    reader.run('klock run --output backup.log backup -c '
                '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
 
 
@@ -142,8 +146,9 @@ def left_out(reader, text):
 
 def faults(text):
     found = [f"{page.name} is not linked" for page in (surfaces.ROOT / "man").iterdir() if f"(man/{page.name})" not in text]
-    if text.count("\n") > MOST_LINES:
-        found.append(f"more than {MOST_LINES} lines")
+    if len(text.split()) > MOST_WORDS:
+        found.append(f"more than {MOST_WORDS} words")
+    found += [f"not wrapped: {line}" for line in text.splitlines() if len(line) > WIDEST_PROSE and not line.startswith(("    ", "|"))]
     with tempfile.TemporaryDirectory() as scratch, Postgres() as database:
         server = RedisServer(pathlib.Path(scratch))
         reader = Reader(pathlib.Path(scratch), server.url, database.url)
@@ -160,8 +165,8 @@ def faults(text):
 def main():
     text = (surfaces.ROOT / "README.md").read_text()
     if "--self-test" in sys.argv:
-        wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "\n" * MOST_LINES
-        return len(faults(wrong + "    make install\n\nor `klock watch`\n")) != 5
+        wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "word " * MOST_WORDS
+        return len(faults(wrong + "\n\n    make install\n\nor `klock watch`\n")) != 6
     found = faults(text)
     print("\n".join(found))
     return bool(found)

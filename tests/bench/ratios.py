@@ -5,7 +5,7 @@ import os
 import shutil
 import statistics
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import readers
 import setups
@@ -19,6 +19,7 @@ from tools import FORMER, KLOCK, Bench, Tool
 from turns import compete
 
 TRUE = shutil.which("true")
+Key = TypeVar("Key")
 
 
 class Figure(NamedTuple):
@@ -59,6 +60,11 @@ class Run:
                 gaps[key] += Queue(self.bench, "handover", waiters, tool=tool).release()[0]
         return {key: statistics.median(values) for key, values in gaps.items()}
 
+    def processor_times(self, prefixes: dict[Key, list[str]], rounds: int) -> dict[Key, list[float]]:
+        """In ms, for each round: what each prefix takes to run `true`, with its children."""
+        times = [[cpu_to_success(self.bench.start(*words, TRUE)) for words in prefixes.values()] for _ in range(self.count(rounds))]
+        return dict(zip(prefixes, map(list, zip(*times))))
+
     def runs_and_handovers(self, tls_url: str) -> Iterator[Figure]:
         urls = {"default store": "local:", "Redis": self.bench.server.url, "Redis with TLS": tls_url}
         by_name = {"Redis by host name": f"redis://{host}:{self.bench.server.port}"} if (host := setups.name_of_loopback()) else {}
@@ -72,12 +78,18 @@ class Run:
         for (store, who), gap in gaps.items():
             yield Figure(f"hand-over, {store}", who, gap / gaps["flock", KLOCK], gap)
 
+    def processor(self) -> Iterator[Figure]:
+        klocks = self.tools({"default store": "local:", "Redis": self.bench.server.url})
+        cpu = self.processor_times({key: tool("cpu") for key, tool in (self.flock | klocks).items()}, 300)
+        for store, who in klocks:
+            times = cpu[store, who]
+            yield Figure(f"processor time for a run, {store}", who, median_ratio(times, cpu["flock", KLOCK]), statistics.median(times))
+
     def tls(self, url: str, port: int, ca: str) -> Iterator[Figure]:
         commands = {"floor": [setups.tls_floor(self.bench), str(port), ca]}
         for who in self.klocks:
             commands |= {(who, "one"): self.tool(who, url, "--tls-ca", ca)("tls"), (who, "all"): self.tool(who, url)("tls")}
-        rounds = [[cpu_to_success(self.bench.start(*words, TRUE)) for words in commands.values()] for _ in range(self.count(80))]
-        cpu = dict(zip(commands, map(list, zip(*rounds))))
+        cpu = self.processor_times(commands, 80)
         for who in self.klocks:
             for row, times, base in (("one authority", cpu[who, "one"], cpu["floor"]),
                                      ("the system's authorities", cpu[who, "all"], cpu[who, "one"])):
@@ -128,7 +140,7 @@ class Run:
     def measure(self) -> list[Figure]:
         with setups.tls_server(self.bench) as (server, ca):
             figures = [*self.runs_and_handovers(server.tls_url), *self.tls(server.tls_url, server.tls_port, ca)]
-        return [*figures, *self.sections(), *self.server(), *self.readers(), *self.postgres()]
+        return [*figures, *self.processor(), *self.sections(), *self.server(), *self.readers(), *self.postgres()]
 
 
 def add_table(report: Report, figures: list[Figure], runs: int) -> None:

@@ -33,6 +33,8 @@ RATIOS = {
     "a run, etcdctl": Ratio(),
     "a run, redis-cli": Ratio(),
     "a run, redis-py": Ratio(),
+    "processor time for a run, default store": Ratio(),
+    "processor time for a run, Redis": Ratio(),
     "processor time over TLS, one authority": Ratio("floor"),
     "processor time over TLS, the system's authorities": Ratio("one authority"),
     "hand-over, flock": Ratio(),

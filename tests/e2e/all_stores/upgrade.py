@@ -13,7 +13,7 @@ from support.flock import await_free, in_store, name_of, script_up
 from support.loops import Loops
 from support.proc import SLOW, alive, wait_until, wipe_out
 from support.records import jobs, pause, story
-from support.releases import FIRST_BUILD, LAST, RELEASES, V0_1, V0_2, V0_3, V0_4, released_klock
+from support.releases import FIRST_BUILD, LAST, RELEASES, V0_1, V0_2, V0_3, V0_4, V0_5, released_klock
 from support.runner import SHORT_LEASE, let_go
 
 
@@ -335,6 +335,17 @@ def test_a_release_does_cleared_items_again_and_knows_the_marks_of_versions_and_
     assert jobs(old)["n"]["runs"][0]["output"].endswith("the last to fail was '/': it is not a regular file")
     (item,) = json.loads(each.run(store, ["/bin/sh"], "--changed", "--dry-run", "--json").out)
     assert old.run("once", "show", item["name"], item["once"]).status == 0
+
+
+@beside(*since(V0_5))
+def test_the_marks_of_versions_count_for_the_other_version_and_are_cleared_by_it(both, tmp_path):
+    one, other = both
+    file = tmp_path / "Orders March.csv"
+    for text in "first\n", "corrected\n":
+        file.write_text(text)
+        assert [each.run(klock, [file], "--changed", "cat").out for klock in both] == [text, ""]
+    assert each.run(other, [file], "--changed", "--clear").status == 0
+    assert each.states(one, [file], "--changed") == ["pending"]
 
 
 @beside(*since(V0_4))

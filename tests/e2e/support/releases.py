@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 TOP = pathlib.Path(__file__).parents[3]
-FIRST_BUILD, V0_1, V0_2, V0_3, V0_4 = RELEASES = "2e3c62f", "b41306d", "dd7707cd", "422a4b41", "720f01af"
+FIRST_BUILD, V0_1, V0_2, V0_3, V0_4, V0_5 = RELEASES = "2e3c62f", "b41306d", "dd7707cd", "422a4b41", "720f01af", "12a4d403"
 *OLDER, LAST = RELEASES
 
 # Only the compiler's time counts: it does not optimise, warn, or collect its garbage.

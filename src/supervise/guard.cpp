@@ -91,7 +91,7 @@ class Guard : private CommandState {
  private:
   void set_up();
   Duration kill_after() const { return shared_.kill_after(options_); }
-  Duration margin() const { return kill_margin(kill_after()) + time_to_kill_; }
+  Duration margin() const { return margins_of_command(kill_after()).kill + time_to_kill_; }
   std::vector<int> own_descriptors() const;
   void close_klock_descriptors();
   void make_room();

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-// What the klock process and its guard exchange: shared memory, messages to the guard, reports from it, and
-// the timing of a stop.
+// What the klock process and its guard exchange: shared memory, messages to the guard, and reports from it.
 #pragma once
 
 #include "supervise/job.hpp"
+#include "supervise/stop_margins.hpp"
 
 #include <sys/types.h>
 
@@ -66,31 +66,12 @@ struct Report {
 // The pause between checks of a process that cannot be stopped. It is long, as the process may run for hours.
 inline constexpr Duration k_unstoppable_poll = std::chrono::milliseconds(200);
 
-// The bounds of the kill margin, which is the time between the latest SIGKILL and the lease's deadline. It
-// leaves room for a late wake-up on a busy machine, and for the kernel to end the processes. The margin
-// shortens the command's `kill_after`; the stop begins earlier only if `kill_after` is shorter than the
-// margin.
-inline constexpr Duration k_least_margin = std::chrono::milliseconds(20);
-inline constexpr Duration k_usual_margin = std::chrono::milliseconds(100);
-inline constexpr Duration k_most_margin = std::chrono::milliseconds(500);
-inline Duration kill_margin(Duration kill_after) {
-  const Duration share = std::max(std::min(kill_after / 5, k_usual_margin), kill_after / 10);
-  return std::clamp(share, k_least_margin, k_most_margin);
-}
-
-// What the margin grows by for a job whose first signal has cost this much processor time. Ending a process
-// costs the kernel many times as much as finding it, and the sender of SIGKILL has to wait among the dying.
-inline Duration time_to_kill(Duration first_signal) {
-  return 20 * std::max<Duration>(first_signal - std::chrono::milliseconds(2), {});
-}
-
 // When a stop has to begin, so that the command is dead by the deadline. Returns k_never if there is no
 // deadline, or if the command may outlive it (--on-lost warn).
 inline Instant stop_begins(const GuardState& shared, const JobOptions& options) {
   const Instant deadline = shared.deadline();
   if (!options.stop_at_deadline || deadline == k_never) return k_never;
-  const Duration kill_after = shared.kill_after(options);
-  return deadline - std::max(kill_after, kill_margin(kill_after));
+  return deadline - margins_of_command(shared.kill_after(options)).stop;
 }
 
 }  // namespace klock

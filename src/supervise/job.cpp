@@ -391,7 +391,8 @@ JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
 void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const {
   const Duration kill_after = shared->kill_after(options);
   Instant kill_at = BootClock::now() + kill_after;
-  if (options.stop_at_deadline) kill_at = std::min(kill_at, shared->deadline() - kill_margin(kill_after));
+  if (options.stop_at_deadline)
+    kill_at = std::min(kill_at, shared->deadline() - margins_of_command(kill_after).kill);
   bool refused = false;
   const auto end_with = [&](int signal) {
     const pid_t other = group.end_with(signal);

@@ -9,7 +9,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "proc/survivors.hpp"
-#include "supervise/guard_ipc.hpp"
+#include "supervise/stop_margins.hpp"
 #include "util/exit_status.hpp"
 #include "util/system_calls.hpp"
 
@@ -186,7 +186,7 @@ void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) 
   end.lost =
       lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
   if (context_.settings.on_lost.value != OnLost::stop) return;
-  stop_left_behind(lock.lease.deadline - k_usual_margin);
+  stop_left_behind(lock.lease.deadline - k_usual_kill_margin);
   give_back_ = file_.is_inherited();
 }
 
@@ -224,7 +224,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   }
   if (was_stopped) {
     const Instant deadline = lock.lease.deadline;
-    stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_margin);
+    stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_kill_margin);
     give_back_ = file_.is_inherited();
     if (give_back_) {
       warn_of_other_users(end);

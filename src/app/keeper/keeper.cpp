@@ -32,9 +32,6 @@
 namespace klock {
 namespace {
 
-// SIGKILL is sent a margin before the lease ends, because finding the processes takes time too. The margin is
-// a twentieth of the ttl, but at most this constant.
-constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_time_for_late_messages = std::chrono::seconds(2);
 constexpr Duration k_release_time = std::chrono::seconds(10);
@@ -63,7 +60,7 @@ class Keeper {
               guard_.extend(deadline);
             },
             Renewer::WhenAsked::go_on) {
-    renewer_.set_stop_margin(stop_margin());
+    renewer_.set_stop_margin(margins_.stop);
   }
 
   Status prepare() {
@@ -127,8 +124,7 @@ class Keeper {
                   .deadline = options_.lease.deadline,
                   .ttl = ttl_,
                   .stops = stops_when_lost(),
-                  .stop_margin = stop_margin(),
-                  .kill_margin = kill_margin()});
+                  .margins = margins_});
   }
 
   // The reader of the inherited standard error must not wait for us longer than for the work. A shell that
@@ -166,19 +162,14 @@ class Keeper {
 
   bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
 
-  Duration kill_margin() const { return std::min(ttl_ / 20, k_longest_kill_margin); }
-  // A stop that began only at kill_limit() would count as late, and give a trap time beyond the lease.
-  Duration stop_margin() const {
-    return std::max(std::min(kill_after_within_lease(settings_), ttl_ / 3), 2 * kill_margin());
-  }
   Instant before_deadline(Duration time) const {
     const Instant deadline = deadline_.load();
     return stops_when_lost() && deadline != k_never ? deadline - time : k_never;
   }
   // If no further renewal succeeds, the stop must begin at stop_time(), and the work must be killed at
   // kill_limit().
-  Instant stop_time() const { return stop_ ? k_never : before_deadline(stop_margin()); }
-  Instant kill_limit() const { return before_deadline(kill_margin()); }
+  Instant stop_time() const { return stop_ ? k_never : before_deadline(margins_.stop); }
+  Instant kill_limit() const { return before_deadline(margins_.kill); }
 
   void on_terminate() {
     signalfd_siginfo signal{};
@@ -408,6 +399,7 @@ class Keeper {
   const Duration ttl_ = options_.lease.joined
                             ? std::min(settings_.ttl.value, options_.lease.deadline - BootClock::now())
                             : settings_.ttl.value;
+  const StopMargins margins_ = margins_of_keeper(ttl_, kill_after_within_lease(settings_));
   KeptWork& work_;
   const pid_t first_process_ = work_.main_process();
   StopNotice notice_{first_process_};

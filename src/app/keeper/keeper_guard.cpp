@@ -68,7 +68,7 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared,
     const bool is_deaf =
         wakes > k_most_wakes || (wakes > 0 && facts_of(keeper).value_or(ProcessFacts{}).state == 't');
     const bool is_stuck = is_deaf && options.stops && !shared.is_stopping && !shared.is_dismissed &&
-                          now >= shared.deadline.load() - options.stop_margin / 2;
+                          now >= shared.deadline.load() - options.margins.stop / 2;
     if (wakes > 0) kill(keeper, is_stuck ? SIGKILL : SIGCONT);
     if (is_stuck) break;
   }
@@ -97,7 +97,7 @@ void report_death(const KeeperGuard::Options& options, Instant stop_at, int harm
 // stopped.
 bool await_time_to_stop(Instant deadline, const KeeperGuard::Options& options, int harmless) {
   if (!options.work.needs_lock()) return false;
-  const Instant stop_at = deadline != k_never ? deadline - options.stop_margin : BootClock::now();
+  const Instant stop_at = deadline != k_never ? deadline - options.margins.stop : BootClock::now();
   report_death(options, stop_at, harmless);
   if (!options.stops) return false;
   for (bool is_releasing = false; !is_releasing && BootClock::now() < stop_at;) {
@@ -116,7 +116,7 @@ std::optional<Warning> end_work_by(Instant deadline, const KeeperGuard::Options&
   if (await_time_to_stop(deadline, options, harmless)) stop.emplace(options.work.stop_plan());
   while (stop) {
     if (options.work.is_releasing()) stop->spare_shell();
-    const Instant next = stop->tend(has_lease ? deadline - options.kill_margin : k_never);
+    const Instant next = stop->tend(has_lease ? deadline - options.margins.kill : k_never);
     if (!stop->any_alive()) break;
     // Without a lease, our descriptors keep the lock for a process that we may not kill.
     if (has_lease && stop->is_stuck())

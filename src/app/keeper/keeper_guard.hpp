@@ -7,6 +7,7 @@
 #include "app/keeper/process_stop.hpp"
 #include "app/stop/unstoppable.hpp"
 #include "supervise/dead_mans_switch.hpp"
+#include "supervise/stop_margins.hpp"
 #include "util/fd.hpp"
 #include "util/threads/shared_memory.hpp"
 
@@ -45,9 +46,7 @@ class KeeperGuard {
     Instant deadline;                                                           // of the lease, or k_never
     Duration ttl;
     bool stops;  // false: the keeper's death is only reported
-    // How long before the deadline the work gets its first signal, and SIGKILL.
-    Duration stop_margin;
-    Duration kill_margin;
+    StopMargins margins;
   };
 
   // Forks the guard. After the keeper's death the guard stops the work: before the lease ends, or at once if

@@ -4,8 +4,8 @@
 #include "app/keeper/search_turn.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "supervise/guard_ipc.hpp"
 #include "supervise/process_group.hpp"
+#include "supervise/stop_margins.hpp"
 
 #include <unistd.h>
 

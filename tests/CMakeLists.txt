@@ -106,7 +106,7 @@ if(NOT KLOCK_SANITIZE STREQUAL "thread")
   add_subdirectory(unit/store/rules/simulation)
 endif()
 
-set(redis_setups Cluster RedisSocket Redlock Sentinel Tls)
+set(redis_setups Cluster NoScripts RedisSocket Redlock Sentinel Tls)
 list(JOIN redis_setups ":*/" on_setups)
 klock_cpp_tests(klock_conformance conformance *-*/Postgres:*/${on_setups})
 foreach(setup IN LISTS redis_setups)

@@ -482,11 +482,12 @@ TEST_P(ClaimConformance, AProcessLearnsThatItsHoldWasReleasedByTheToken) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, FullClaimConformance,
-                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres),
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
+                                         k_no_scripts),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, ClaimConformance,
                          testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
-                                         k_redlock),
+                                         k_redlock, k_no_scripts),
                          by_place);
 
 }  // namespace

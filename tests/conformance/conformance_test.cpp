@@ -15,8 +15,11 @@
 namespace klock::test {
 namespace {
 
+// A Redlock has no queue, and neither has Redis without scripts.
+class QueueConformance : public StoreConformance {};
+// Without scripts, nothing wakes a holder between two renewals.
+class WakeUpConformance : public StoreConformance {};
 // What only stores with leases, on a server that can stall, have to promise.
-class QueueConformance : public StoreConformance {};  // a Redlock has none
 class LeaseConformance : public StoreConformance {};
 
 TEST_P(StoreConformance, FreeLockIsTakenAndReleased) {
@@ -312,7 +315,22 @@ TEST_P(StoreConformance, FreshSessionReleasesByItsToken) {  // the guard's, afte
   EXPECT_EQ(look().occupancy, Occupancy::free);
 }
 
-TEST_P(StoreConformance, StopRequestWakesTheHolderAndShowsAtTheRenewal) {
+TEST_P(StoreConformance, StopRequestShowsAtTheNextRenewalAndEndsNothing) {
+  auto mine = session();
+  ASSERT_TRUE(take(*mine));
+  const auto state = look();
+  ASSERT_EQ(*ask_stop(*store_, state.lock, state.holders.at(0), {"root@here", "because"}, soon()),
+            Eviction::done);
+  const auto renewal = mine->renew(soon(), {});
+  ASSERT_TRUE(renewal) << renewal.error().what;
+  const auto& stop = std::get<Renewed>(*renewal).stop;
+  ASSERT_TRUE(stop);
+  EXPECT_EQ(stop->by, "root@here");
+  EXPECT_EQ(stop->reason, "because");
+  EXPECT_EQ(look().occupancy, Occupancy::held);
+}
+
+TEST_P(WakeUpConformance, StopRequestWakesTheHolderAndShowsAtTheRenewal) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
   (void)mine->wait_for_change(in(milliseconds(50)), {});  // ready for news
@@ -451,11 +469,15 @@ INSTANTIATE_TEST_SUITE_P(Stores, QueueConformance,
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, StoreConformance,
                          testing::Values(k_local, k_host, k_redis, k_redis_socket, k_sentinel, k_cluster,
-                                         k_tls, k_postgres, k_redlock),
+                                         k_tls, k_postgres, k_redlock, k_no_scripts),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseConformance,
                          testing::Values(k_redis, k_redis_socket, k_sentinel, k_cluster, k_tls, k_postgres,
-                                         k_redlock),
+                                         k_redlock, k_no_scripts),
+                         by_place);
+INSTANTIATE_TEST_SUITE_P(Stores, WakeUpConformance,
+                         testing::Values(k_local, k_host, k_redis, k_redis_socket, k_sentinel, k_cluster,
+                                         k_tls, k_postgres, k_redlock),
                          by_place);
 
 }  // namespace

@@ -214,7 +214,7 @@ TEST_P(JoinedConformance, JoiningAndReleasingADetachedHoldExcludeEachOther) {
 
 INSTANTIATE_TEST_SUITE_P(Stores, JoinedConformance,
                          testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
-                                         k_redlock),
+                                         k_redlock, k_no_scripts),
                          by_place);
 
 }  // namespace

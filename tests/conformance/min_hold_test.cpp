@@ -117,7 +117,7 @@ TEST_P(MinHoldConformance, BeginsToKeepTheNameWhenTheLastOfThoseWhoHaveJoinedEnd
 
 INSTANTIATE_TEST_SUITE_P(Stores, MinHoldConformance,
                          testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
-                                         k_redlock),
+                                         k_redlock, k_no_scripts),
                          by_place);
 
 }  // namespace

@@ -53,6 +53,9 @@ class ModeConformance : public StoreConformance {
 };
 
 class LeaseModeConformance : public ModeConformance {};
+// These need a writer in the queue, which a user of Redis without scripts never joins.
+class QueuedWriterConformance : public ModeConformance {};
+class LeaseQueuedWriterConformance : public ModeConformance {};
 
 TEST_P(ModeConformance, ReadersGoTogetherAndKeepAWriterOut) {
   Sessions readers;
@@ -79,7 +82,7 @@ TEST_P(ModeConformance, AWriterKeepsReadersOut) {
   EXPECT_TRUE(is_open_to(slot(3)));
 }
 
-TEST_P(ModeConformance, AQueuedWriterStopsNewReaders) {
+TEST_P(QueuedWriterConformance, AQueuedWriterStopsNewReaders) {
   auto first = held(reader());
   auto writer = queued(claim_of("n"));
   EXPECT_FALSE(is_open_to(reader())) << "else readers could keep a writer out for ever";
@@ -92,7 +95,7 @@ TEST_P(ModeConformance, AQueuedWriterStopsNewReaders) {
   EXPECT_TRUE(take(*late));
 }
 
-TEST_P(ModeConformance, ABriefStateShowsTheQueueUpToItsFirstWriter) {
+TEST_P(QueuedWriterConformance, ABriefStateShowsTheQueueUpToItsFirstWriter) {
   auto holder = held(claim_of("n"));
   auto first = queued(reader());
   auto writer = queued(claim_of("n"));
@@ -117,7 +120,7 @@ TEST_P(ModeConformance, ABriefStateShowsTheFrontOfALongQueue) {
   }));
 }
 
-TEST_P(ModeConformance, ReadersInARowAreServedTogether) {
+TEST_P(QueuedWriterConformance, ReadersInARowAreServedTogether) {
   auto writer = held(claim_of("n"));
   auto first = queued(reader());
   auto second = queued(reader());
@@ -295,7 +298,7 @@ TEST_P(LeaseModeConformance, EachReadersLeaseEndsByItself) {
   EXPECT_TRUE(take(*writer));
 }
 
-TEST_P(LeaseModeConformance, AWriterLearnsThatTheLongestLeaseIsOver) {
+TEST_P(LeaseQueuedWriterConformance, AWriterLearnsThatTheLongestLeaseIsOver) {
   Claim brief = reader();
   brief.ttl = stretched(milliseconds(400));
   Claim lasting = reader();
@@ -396,9 +399,16 @@ TEST_P(ModeConformance, MixedThreadsNeverBreakTheRules) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, ModeConformance,
-                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres),
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
+                                         k_no_scripts),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseModeConformance,
+                         testing::Values(k_redis, k_sentinel, k_cluster, k_tls, k_postgres, k_no_scripts),
+                         by_place);
+INSTANTIATE_TEST_SUITE_P(Stores, QueuedWriterConformance,
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres),
+                         by_place);
+INSTANTIATE_TEST_SUITE_P(Stores, LeaseQueuedWriterConformance,
                          testing::Values(k_redis, k_sentinel, k_cluster, k_tls, k_postgres), by_place);
 
 }  // namespace

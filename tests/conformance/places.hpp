@@ -5,6 +5,7 @@
 #include "lease/lock_store.hpp"
 #include "store/local/local_store.hpp"
 #include "store/open.hpp"
+#include "store_without_scripts.hpp"
 #include "support/postgres_server.hpp"
 #include "support/redis_server.hpp"
 #include "support/self_signed.hpp"
@@ -92,9 +93,30 @@ class RedisPlace : public Place {
   void stall() override { server_.freeze(); }
   void resume() override { server_.thaw(); }
 
+ protected:
+  RedisServer& server() { return server_; }
+
  private:
   const bool over_socket_;
   RedisServer server_;
+};
+
+class NoScriptsPlace : public RedisPlace {
+ public:
+  NoScriptsPlace() : RedisPlace(false) {
+    if (server().command({"ACL", "SETUSER", "plain", "on", ">pw", "~*", "&*", "+@all", "-@scripting"}) !=
+        "OK")
+      throw std::runtime_error("the user cannot be made");
+    plain_url_ = "redis://plain:pw@127.0.0.1:" + std::to_string(server().port());
+  }
+
+  std::unique_ptr<LockStore> open() const override {
+    return std::make_unique<StoreWithoutScripts>(open_store(*parse_store_url(plain_url_), "klock:"),
+                                                 RedisPlace::open());
+  }
+
+ private:
+  std::string plain_url_;
 };
 
 class TlsPlace : public Place {
@@ -261,6 +283,7 @@ inline const PlaceMaker k_sentinel{"Sentinel", [] { return std::unique_ptr<Place
 inline const PlaceMaker k_cluster{"Cluster", [] { return std::unique_ptr<Place>(new ClusterPlace); }};
 inline const PlaceMaker k_redlock{"Redlock", [] { return std::unique_ptr<Place>(new RedlockPlace); }};
 inline const PlaceMaker k_postgres{"Postgres", [] { return std::unique_ptr<Place>(new PostgresPlace); }};
+inline const PlaceMaker k_no_scripts{"NoScripts", [] { return std::unique_ptr<Place>(new NoScriptsPlace); }};
 inline const PlaceMaker k_redis_socket{"RedisSocket",
                                        [] { return std::unique_ptr<Place>(new RedisPlace(true)); }};
 

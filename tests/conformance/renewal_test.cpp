@@ -37,6 +37,8 @@ class RenewalConformance : public StoreConformance {
 };
 
 class LeaseRenewalConformance : public RenewalConformance {};
+// Without scripts, nothing wakes a holder between two renewals.
+class RenewalWakeUpConformance : public RenewalConformance {};
 
 // Whatever came in between: nobody's deadline lies after the end that the store knows.
 TEST_P(LeaseRenewalConformance, ALeaseThatAProcessReliesOnGetsLongerAlone) {
@@ -74,7 +76,7 @@ TEST_P(LeaseRenewalConformance, ALongerLeaseIsRenewedOnceItNearsItsEnd) {
   EXPECT_LE(left, ttl);
 }
 
-TEST_P(LeaseRenewalConformance, TheProcessLearnsOfALongerLeaseAtOnce) {
+TEST_P(RenewalWakeUpConformance, TheProcessLearnsOfALongerLeaseAtOnce) {
   const Claim claim = claim_of("n", seconds(60));
   auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
@@ -142,9 +144,13 @@ TEST_P(RenewalConformance, WithoutALeaseThereIsNothingToExtend) {
 
 INSTANTIATE_TEST_SUITE_P(Stores, RenewalConformance,
                          testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
-                                         k_redlock),
+                                         k_redlock, k_no_scripts),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseRenewalConformance,
+                         testing::Values(k_redis, k_sentinel, k_cluster, k_tls, k_postgres, k_redlock,
+                                         k_no_scripts),
+                         by_place);
+INSTANTIATE_TEST_SUITE_P(Stores, RenewalWakeUpConformance,
                          testing::Values(k_redis, k_sentinel, k_cluster, k_tls, k_postgres, k_redlock),
                          by_place);
 

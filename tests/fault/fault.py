@@ -2,7 +2,7 @@
 """The fault test: contenders on real servers, a fault every few hundred milliseconds, and a checker that believes nothing
 but the commands' own journal.
 
-    fault.py --store local|users|direct|sentinel|cluster|redlock|distant|postgres|pgbouncer|standby
+    fault.py --store local|users|direct|plain|mixed|sentinel|cluster|redlock|distant|postgres|pgbouncer|standby
              [--contenders runs|scripts|hurried|pools|newest|batches] [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
              [--finds LAW] [--without FAULT...] [--keep]
 
@@ -12,7 +12,9 @@ programs are those of build/dev if not named; a static klock gets no steps of th
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
---one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`."""
+--one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`.
+
+On the store `plain` no host may run scripts in Redis, and on `mixed` half of the hosts may."""
 import argparse
 import json
 import os
@@ -42,13 +44,13 @@ from majority import Redlock  # noqa: E402
 from replicated import Cluster, Sentinel  # noqa: E402
 from row import freeze_a_row  # noqa: E402
 from storm import Storm  # noqa: E402
-from stores import Direct, Distant, Local  # noqa: E402
+from stores import Direct, Distant, Local, Mixed, Plain  # noqa: E402
 from support.proc import leave_terminal, marked, wait_until  # noqa: E402
 from support.runner import Klock  # noqa: E402
 from users import Users  # noqa: E402
 
-STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock,
-          "distant": Distant, "postgres": Database, "pgbouncer": Pooled, "standby": Mirrored}
+STORES = {"local": Local, "users": Users, "direct": Direct, "plain": Plain, "mixed": Mixed, "sentinel": Sentinel,
+          "cluster": Cluster, "redlock": Redlock, "distant": Distant, "postgres": Database, "pgbouncer": Pooled, "standby": Mirrored}
 # Their steps, and the weights of the faults that befall their processes.
 CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_steps, scripts.WEIGHTS),
               "hurried": (plan.hurried_steps, faults.WEIGHTS), "pools": (plan.pool_steps, faults.WEIGHTS),
@@ -83,16 +85,16 @@ class Test:
         def environment_of(host):
             return {**self._store.environment(host), **(clocks.environment(host) if clocks else {})}
         steps, weights = CONTENDERS[options.contenders]
-        self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes), klock, job, self.path,
-                                      self._writer, self._klock.env, environment_of, directory, self._store)
+        self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes_of(number % plan.HOSTS)),
+                                      klock, job, self.path, self._writer, self._klock.env, environment_of, directory, self._store)
         self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer,
                            lambda host: [*self._klock_of(host), "force-release", "--yes"], weights, options.without)
         self.begun = time.monotonic()
         self.seconds = 0.0
 
     def _klock_of(self, host):
-        """The words that call klock as on that host."""
-        env = {**self._klock.env, **self._store.environment(host)}
+        """The words that call klock as an administrator on that host."""
+        env = {**self._klock.env, **self._store.administrator_environment(host)}
         return [*self._store.as_user(host), "env", *(f"{name}={value}" for name, value in env.items()), self._klock.path]
 
     def run(self):

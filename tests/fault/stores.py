@@ -2,8 +2,8 @@
 """The stores: real servers (those of tests/e2e/support), the faults that befall them, and what may be left in them.
 
 A fault is a method `begin_KIND()` that returns when it has begun; what it returns undoes it, and returns when all is as it
-was. One at a time befalls a store, or a host (`begin_KIND(host)`). Network faults are for `direct` and `redlock`: Sentinels
-and a Cluster tell klock the addresses of their servers themselves."""
+was. One at a time befalls a store, or a host (`begin_KIND(host)`). Network faults are for single servers and `redlock`:
+Sentinels and a Cluster tell klock the addresses of their servers themselves."""
 import atexit
 import contextlib
 import os
@@ -15,6 +15,7 @@ import time
 
 import plan
 import redis
+from support.plain_user import WITHOUT_SCRIPTS
 from support.runner import lock_files
 from support.servers import RedisServer
 from host_proxies import HostProxies
@@ -42,6 +43,13 @@ class Store:
 
     def environment(self, host):
         return {"KLOCK_URL": self.url(host)}
+
+    def administrator_environment(self, host):
+        """For `klock force-release`."""
+        return self.environment(host)
+
+    def modes_of(self, _host):
+        return self.modes
 
     def user(self, _host):
         """Whose commands run there; None: ours."""
@@ -113,7 +121,7 @@ class Direct(Servers):
         # be a fault that the journal does not know.
         place = pathlib.Path(tempfile.mkdtemp(prefix="klock-fault-", dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else directory))
         atexit.register(shutil.rmtree, place, ignore_errors=True)
-        self._server = RedisServer(place, *DURABLE)
+        self._server = RedisServer(place, *DURABLE, *WITHOUT_SCRIPTS)
         self.servers = (self._server,)
         self._proxies = HostProxies(self._server.port)
 
@@ -171,6 +179,30 @@ class Direct(Servers):
         self._proxies.end()
         self._server.thaw()
         self._server.kill()
+
+
+class Plain(Direct):
+    """No host may run scripts. So all locks are exclusive, and waiters poll. Only the administrator has scripts."""
+    in_order = False
+
+    def has_scripts(self, _host):
+        return False
+
+    def url(self, host):
+        return super().url(host) if self.has_scripts(host) else super().url(host).replace("//", "//plain:pw@")
+
+    def administrator_environment(self, host):
+        return {"KLOCK_URL": super().url(host)}
+
+    def modes_of(self, host):
+        return self.modes if self.has_scripts(host) else frozenset(["exclusive"])
+
+
+class Mixed(Plain):
+    """Half of the hosts may run scripts, so their queues, readers and slots meet the transactions of the others."""
+
+    def has_scripts(self, host):
+        return host % 2 == 0
 
 
 class Distant(Direct):

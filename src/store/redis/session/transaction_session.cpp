@@ -489,7 +489,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
   if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == HoldState::run) {
     const auto stands = [&]() -> Io<bool> {
       KLOCK_TRY(now, read_and_write([](const Seen&) { return Pipeline(); }, false, deadline, interrupt));
-      return is_mine(now.seen);
+      return is_mine(now.seen) && !is_over(now.seen);
     };
     return await_end(stands, deadline, interrupt);
   }

@@ -22,6 +22,8 @@ constexpr Duration k_idle_time = Milliseconds(5);
 constexpr Duration k_preparation_time = Milliseconds(150);
 // Shorter than one try of a renewal with the default lease.
 constexpr Duration k_pooled_turn = std::chrono::seconds(2);
+// A pool of five sessions, which is small, then still has a session for which the others can take turns.
+constexpr std::size_t k_few_pooled_sessions = 4;
 // So many observers stay connected beside the waiters of a long queue.
 constexpr std::size_t k_least_observers = 3;
 
@@ -57,6 +59,11 @@ std::size_t PostgresBackend::kept_connections() const {
 // its job.
 Instant PostgresBackend::end_of_turn() const {
   return database().is_pooled() ? database().connected_at() + k_pooled_turn : k_never;
+}
+
+bool PostgresBackend::has_few_connections(Limits limits) {
+  const std::size_t sessions = database().count_sessions(limits);
+  return sessions > 0 && sessions <= k_few_pooled_sessions;
 }
 
 bool PostgresBackend::is_crowded(Limits limits) {

@@ -31,6 +31,7 @@ class PostgresBackend final : public rules::Backend {
   bool is_crowded(Limits limits) override;
   bool is_crowded_by_holders(Limits limits) override;
   Instant end_of_turn() const override;
+  bool has_few_connections(Limits limits) override;
   void finish(Limits limits) override;
 
   // Like is_crowded(), for a process that polls a lock without standing in its queue.

@@ -4,7 +4,7 @@ import pytest
 from support import each, shells
 from support.each import GATED, await_output
 from support.proc import holds_for, wait_until
-from support.runner import let_go
+from support.runner import SHORT_LEASE, SHORT_TTL, let_go
 
 SESSIONS = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'"
 KEPT = SESSIONS + " AND now() - backend_start > '500ms'"
@@ -71,3 +71,28 @@ def test_more_items_run_at_once_than_a_pooler_has_sessions_and_may_use_the_pool(
     await_output(call, items)
     assert shells.run(klock, "touch " + " ".join(items)).status == 0
     assert (call.wait(30), call.err) == (0, "")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("adds_host", [0, 1])
+def test_the_items_of_a_small_call_keep_their_sessions_when_later_runs_fill_the_pool(make_klock, make_pgbouncer, postgres, adds_host):
+    pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 5, "application_name_add_host": adds_host})
+    klock = make_klock(pooler.url)
+    call = await_output(each.start(klock, "ab", "-P2", *SHORT_LEASE, "-c", GATED), "ab")
+    assert holds_for(lambda: call.status is None, 3), "the items decide after two seconds"
+    later = [klock.start("run", "--store-timeout", "1h", f"other{number}", "-c", "echo up; exec sleep 1000") for number in range(4)]
+    wait_until(lambda: sum(bool(run.out) for run in later) >= 2, what="the pool is full")
+    assert holds_for(lambda: not call.err, 1.5 * SHORT_TTL), call.err
+    assert sum(bool(run.out) for run in later) == 2
+    for item in "ab":
+        klock.let(item)
+    assert (call.wait(30), call.err) == (0, "")
+
+
+@pytest.mark.deep
+def test_the_items_of_a_large_call_leave_klock_at_most_four_sessions_of_a_pooler(make_klock, make_pgbouncer, postgres):
+    pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 20})
+    call = await_output(each.start(make_klock(pooler.url), "abcdefgh", "-P8", "--ttl", "1h", "-c", GATED), "abcdefgh")
+    in_use = SESSIONS + " AND application_name = 'klock'"
+    wait_until(lambda: holds_for(lambda: int(postgres.psql(in_use)) <= 4, 1), timeout=20, what="the others have given way")
+    assert (call.status, call.err) == (None, "")

@@ -68,9 +68,10 @@ constexpr char k_connection_limit[] =
     "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
     "(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
 
+// With application_name_add_host, PgBouncer appends the client's address to the name.
 constexpr char k_our_sessions[] =
     " FROM pg_stat_get_activity(NULL) AS other, pg_stat_get_activity(pg_backend_pid()) AS own "
-    "WHERE other.application_name = 'klock' AND other.usesysid = own.usesysid";
+    "WHERE split_part(other.application_name, ' - ', 1) = 'klock' AND other.usesysid = own.usesysid";
 // The places of a pool all ask at about the same time.
 constexpr Duration k_count_life = Milliseconds(500);
 

@@ -82,6 +82,9 @@ class Backend {
   // If the store cannot tell whether others wait for our connection: the time from which it counts as
   // crowded. Known after a read.
   virtual Instant end_of_turn() const { return k_never; }
+  // After that time: whether all clients together have so few connections that a holder may keep its own all
+  // the same. Asks the store; false if it does not answer.
+  virtual bool has_few_connections(Limits) { return false; }
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;

@@ -121,11 +121,24 @@ void Session::settle_as_holder(Limits limits) {
   // Nor must the many workers of a batch.
   const bool is_one_of_many =
       caller_.claim.in_series || caller_.claim.earlier_locks > backend_->kept_connections() / 2;
-  if (is_one_of_many && backend_->is_crowded(limits)) is_crowded_ = true;
+  if (is_one_of_many && backend_->is_crowded(limits)) give_way(limits);
   // A detached hold may never be released, so its share of the cleaning is done now.
   if (caller_.claim.detached)
     backend_->finish({std::min(limits.deadline, BootClock::now() + caller_.claim.ttl / 4), limits.interrupt});
   if (is_crowded_ == true) backend_->disconnect();
+}
+
+// The items of a batch can be more than a pooler has sessions, so each has only a turn.
+Instant Session::end_of_turn() const {
+  return caller_.claim.in_series && !outstays_turn_ && is_crowded_ != true ? backend_->end_of_turn()
+                                                                           : k_never;
+}
+
+// An item that gives its session up may get none back for its renewals, so the items of a small call keep
+// theirs. The decision is final.
+void Session::give_way(Limits limits) {
+  outstays_turn_ = end_of_turn() != k_never && backend_->has_few_connections(limits);
+  is_crowded_ = !outstays_turn_;
 }
 
 void Session::cancel(const WaitEnd& end, Instant deadline) {
@@ -168,15 +181,15 @@ Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
 
 Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
+  // A request that times out costs the connection, so it gets the time of a renewal even if one is due.
+  if (const Instant now = BootClock::now(); now >= end_of_turn())
+    give_way({now + renewal_timeout(caller_.claim.ttl), interrupt});
   if (is_crowded_ == true || caller_.memory.other_holders >= backend_->kept_connections())
     return sleep_as_holder(until, interrupt);
-  // The items of a batch can be more than a pooler has sessions.
-  const Instant end_of_turn = caller_.claim.in_series ? backend_->end_of_turn() : k_never;
-  auto wake = wait_as_holder(std::min(until, end_of_turn), interrupt);
+  const Instant end = std::min(until, end_of_turn());
+  auto wake = wait_as_holder(end, interrupt);
   if (!wake && is_raised(interrupt)) return Wake::interrupted;
-  if (BootClock::now() < end_of_turn) return wake;
-  is_crowded_ = true;
-  return wake && *wake == Wake::timeout ? sleep_as_holder(until, interrupt) : wake;
+  return wake && *wake == Wake::timeout && end < until ? wait_for_change(until, interrupt) : wake;
 }
 
 // This holder hears of a stop request at its next renewal. Holders that have started together would all log

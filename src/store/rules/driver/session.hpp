@@ -33,6 +33,8 @@ class Session final : public Hold {
   Query own_entries() const;
   bool is_waiting() const;
   void settle_as_holder(Limits limits);
+  Instant end_of_turn() const;
+  void give_way(Limits limits);
   Result<Renewal> try_renewal(Extend extend, Limits limits);
   Result<bool> has_news(Limits limits);
   Result<Wake> sleep_as_holder(Instant until, Interrupt interrupt);
@@ -47,6 +49,7 @@ class Session final : public Hold {
   std::optional<Instant> next_poll_;      // when a holder that is not listening looks for a stop request
   std::optional<Instant> early_renewal_;  // see sleep_as_holder()
   std::optional<bool> is_crowded_;        // a holder asks once, after its first look
+  bool outstays_turn_ = false;            // see give_way()
 };
 
 }  // namespace klock::rules

@@ -116,6 +116,14 @@ void wait_for_setsid(JobOptions& job) {
     job.argv.insert(job.argv.begin() + 1, "-w");
 }
 
+ProcessInfo describe_holder_of(const Plan& plan, const Settings& settings) {
+  // A call of `klock each` takes its lock even without a program, and the word in its place may be a secret.
+  ProcessInfo who = describe_self(plan.missing ? "klock" : std::string(base_name(plan.job.argv[0])),
+                                  settings.message.value);
+  if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
+  return who;
+}
+
 // Sets Claim::job of the first claim, and Plan::job_lock.
 Status plan_record(const RunRequest& request, const Settings& settings, Plan& plan) {
   const LockName& lock = plan.claims.front().lock;
@@ -151,8 +159,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   plan.job = std::move(job);
   plan.missing = find(plan.job.argv, plan.job.program);
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
-  ProcessInfo who = describe_self(std::string(base_name(plan.job.argv[0])), settings.message.value);
-  if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
+  const ProcessInfo who = describe_holder_of(plan, settings);
   // The statistics count a run once in each group, so only the run's first lock of a group has a result.
   std::set<std::string> groups;
   for (Claim& claim : plan.claims) {

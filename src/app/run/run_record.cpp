@@ -2,6 +2,7 @@
 // What a run adds to the record of its job, beside the lines that the store writes with the hold.
 #include "app/jobs/job_writer.hpp"
 #include "app/run/run.hpp"
+#include "app/run/start_hint.hpp"
 
 #include <algorithm>
 
@@ -21,20 +22,17 @@ std::string line_of_failed_start(const Run& run) {
                   "exit " + std::to_string(run.outcome.report.exit_status));
 }
 
-// A program with a space or an equals sign is a mistyped shell command, which may have a password in it.
-std::string text_of_failed_start(const Run& run) {
-  std::string reason = run.outcome.report.reason;
-  const std::string program = run.plan.job.argv.empty() ? "" : run.plan.job.argv.front();
-  if (const auto at = reason.find(program); at != reason.npos && program.find_first_of(" =") != program.npos)
-    reason.replace(at, program.size(), "the command");
-  return "klock: " + reason + '\n';
+// The stored text does not name the program. A word that cannot be run may be any argument, such as a URL
+// with a password that follows an empty variable.
+std::string text_of_failed_start(int error) {
+  return "klock: " + describe_failed_start("the command", error) + '\n';
 }
 
 // The text that is stored for a failure. The counts of a batch stay its last line.
 std::string text_of_failure(const Run& run, const Work& work) {
   std::string text = work.output ? *work.output : run.output.tail();
   if (!run.request.output) return text;
-  if (work.end.exec_error) text += text_of_failed_start(run);
+  if (work.end.exec_error) text += text_of_failed_start(*work.end.exec_error);
   if (run.output.is_disk_full())
     text.insert(text.rfind('\n') + 1,
                 "klock: no space is left for " + *run.request.output + ": its file system is full\n");
@@ -82,7 +80,9 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 void record_failed_start(const Run& run) {
   const Claim& claim = run.plan.claims.front();
   std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
-  if (run.request.output) lines += output_line(claim, text_of_failed_start(run));
+  if (const auto& missing = run.plan.missing; run.request.output)
+    lines += output_line(
+        claim, missing ? text_of_failed_start(missing->error) : "klock: " + run.outcome.report.reason + '\n');
   JobWriter(run.context()).append(claim.job->name, lines);
 }
 

@@ -54,11 +54,21 @@ def test_a_file_that_cannot_be_opened_fails_the_job(anywhere):
 def test_a_failed_start_stores_the_reason(anywhere):
     shells.run(anywhere, "echo '#!/no/shell' >script; chmod +x script")
     for words, stored in [(["no/log", "n", "true"], "klock: cannot open no/log: No such file or directory"),
-                          (["log", "n", "./missing"], "klock: cannot run ./missing: No such file or directory"),
-                          (["log", "n", "./script"], "klock: cannot run ./script: No such file or directory"),
+                          (["log", "n", "./missing"], "klock: cannot run the command: No such file or directory"),
+                          (["log", "n", "./script"], "klock: cannot run the command: No such file or directory"),
                           (["log", "n", "PASSWORD=secret", "true"], "klock: cannot run the command: No such file or directory")]:
         assert anywhere.run("run", "--output", *words).status in (73, 127) and outputs(anywhere)[0] == stored
     assert anywhere.run("run", "n", "./missing").status == 127 and outputs(anywhere)[0] is None
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("line", ["run --output log n --", "flock --output log f", "each --output log n --"])
+def test_a_url_in_the_place_of_the_program_is_not_stored(store, line):
+    for url in "postgres://bob:hunter2@db/shop", "redis://:hunter2@cache":
+        done = shells.run(store, f"echo item | klock {line} $UNSET {url} -f report.sql")
+        assert done.status != 0 and "hunter2" in done.err
+        shown = shells.run(store, "klock jobs --failed; klock jobs --json; klock log --json").out
+        assert "cannot run the command: No such file or directory" in shown and "hunter2" not in shown
 
 
 @everywhere

@@ -104,7 +104,7 @@ class ShellAcquisition {
     // The store shows the shell's pid, which is the one that an administrator should look for. A detached
     // hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
-    await_deferred_release(context(), claim_.lock);
+    await_deferred_release(context(), locks());
     has_room_for_token_ = make_room_for_token();
     return context().store->accepts(claim_);
   }
@@ -133,10 +133,8 @@ class ShellAcquisition {
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // Waiting for our own hold would never end.
-      const auto states = policy.make_contact([&](Instant deadline) {
-        return context().store->inspect_each(pool_ ? pool_->items() : std::vector{claim_.lock}, deadline,
-                                             interrupt);
-      });
+      const auto states = policy.make_contact(
+          [&](Instant deadline) { return context().store->inspect_each(locks(), deadline, interrupt); });
       own_ = states && std::ranges::all_of(*states, [&](const LockState& state) {
                return is_among(state.holders, ours) && !has_room(state, claim_);
              });
@@ -151,6 +149,8 @@ class ShellAcquisition {
     return result;
   }
 
+  // The locks of which we want one.
+  std::vector<LockName> locks() const { return pool_ ? pool_->items() : std::vector{claim_.lock}; }
   // NAME, or with --one-of the item's name once we have one.
   const std::string& name() const { return claim_.lock.as_typed(); }
   int busy_status() const { return settings_.conflict_exit_code.value; }

@@ -35,11 +35,16 @@ bool is_release_deferred(std::string_view id) {
   return deferring_keeper(id).has_value();
 }
 
-void await_deferred_release(const Context& context, const LockName& lock) {
+// Asking for all items of a large pool may take longer than the deferral, so its end also ends the search.
+void await_deferred_release(const Context& context, std::span<const LockName> locks) {
   for (const Token& token : ancestor_tokens())
-    if (const auto keeper = deferring_keeper(token.id());
-        keeper && is_held_with(*context.store, lock, token, context.deadline(), {}).value_or(false))
-      await_end_of_label(*keeper, id_for_deferred_release(token.id()), BootClock::now() + k_longest_deferral);
+    for (const LockName& lock : locks) {
+      const auto keeper = deferring_keeper(token.id());
+      if (!keeper) break;
+      if (is_held_with(*context.store, lock, token, context.deadline(), {}).value_or(false))
+        await_end_of_label(*keeper, id_for_deferred_release(token.id()),
+                           BootClock::now() + k_longest_deferral);
+    }
 }
 
 }  // namespace klock

@@ -71,7 +71,6 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
-  for (const Claim& one : claims) await_deferred_release(context, one.lock);
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }
@@ -153,7 +152,10 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   KLOCK_CHECK(check_latest(request, context));
   KLOCK_TRY(pool, Pool::make(request, settings));
   KLOCK_TRY(job, make_job_options(request, settings));
-  for (const Claim& claim : claims) KLOCK_CHECK(context.store->accepts(claim));
+  for (const Claim& claim : claims) {
+    KLOCK_CHECK(context.store->accepts(claim));
+    await_deferred_release(context, pool ? std::span(pool->items()) : std::span(&claim.lock, 1));
+  }
   plan.claims = std::move(claims);
   plan.pool = std::move(pool);
   plan.job = std::move(job);

@@ -10,9 +10,9 @@ sites, anywhere = every_kind.sites, every_kind.anywhere
 everywhere = on(*KINDS, "postgres")
 
 
-def start_script(klock, traps, rest=""):
+def start_script(klock, traps, rest="", options=""):
     """Returns a script that is stuck in its first step."""
-    script = shells.start(klock, f"""lock=$(klock acquire {" ".join(SHORT_LEASE)} n) && eval "$lock" || exit
+    script = shells.start(klock, f"""lock=$(klock acquire {" ".join(SHORT_LEASE)} {options} n) && eval "$lock" || exit
                                      {traps}; sh -c 'echo stuck; exec sleep 1000'; {rest}""")
     wait_until(lambda: "stuck" in script.out, timeout=10, what="the step runs")
     return script
@@ -39,3 +39,12 @@ def test_the_hold_lasts_until_the_rest_of_the_trap_has_ended(anywhere):
 def test_a_trap_that_has_released_gets_a_new_hold(store, again):
     script = start_script(store, f"trap 'klock release n; {again}; exit $?' TERM")
     assert store.run("force-release", "--yes", "n").status == 0 and script.wait() == 0, script.err
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("again", ["klock run -n --one-of 0,1 n true", 'lock=$(klock acquire -n --one-of 0,1 n) && eval "$lock"'],
+                         ids=["run", "acquire"])
+def test_a_trap_that_has_released_an_item_gets_a_new_hold_of_the_pool(store, again):
+    store.hold("n:0")
+    script = start_script(store, f"trap 'klock release n:1; {again}; exit $?' TERM", options="--one-of 0,1")
+    assert store.run("force-release", "--yes", "n:1").status == 0 and script.wait() == 0, script.err

@@ -3,6 +3,7 @@
 
 #include "app/settings/sandbox_warning.hpp"
 #include "app/settings/sudo_warning.hpp"
+#include "config/setting_table.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
@@ -10,6 +11,7 @@
 #include "store/unlocked_store.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <unistd.h>
 
@@ -55,6 +57,19 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
                         [say](const Error& error) { say.explain(about({}, error, {})); }});
 }
 
+// The options of an outer hold count too. Of these, an empty value only undoes a setting of this process.
+RawValues store_options_of(const RawValues& flags, const Settings& settings) {
+  RawValues options;
+  for (const auto& [name, flag] : flags) {
+    if (!finds_locks(name)) continue;
+    if (flag.value.empty() && name != "prefix") continue;
+    options[name].value = name == "url"      ? settings.plain_url
+                          : name == "config" ? absolute_path(flag.value)
+                                             : flag.value;
+  }
+  return options;
+}
+
 }  // namespace
 
 void Context::tell(const std::string& name, const std::string& what, const std::string& hint) const {
@@ -66,7 +81,30 @@ void Context::explain(const std::string& name, const std::string& what, const st
 }
 
 int Context::fail(const std::string& name, const Error& error) const {
-  return report_failure(say, name, store->describe(), error);
+  return report_failure(say, name, store->describe(), {error.kind, error.what, completed_hint(error.hint)});
+}
+
+std::string Context::command(const std::string& subcommand, const std::string& arguments) const {
+  std::string line = "klock " + subcommand;
+  for (const auto& [name, option] : store_options) line += " --" + name + " " + shell_word(option.value);
+  return arguments.empty() ? line : line + " " + arguments;
+}
+
+std::string Context::completed_hint(std::string hint_of_store) const {
+  for (const std::string subcommand : {"doctor --sql", "doctor", "status"}) {
+    const std::string plain = "klock " + subcommand;
+    if (const std::size_t at = hint_of_store.find(plain); at != std::string::npos)
+      return hint_of_store.replace(at, plain.size(), command(subcommand));
+  }
+  return hint_of_store;
+}
+
+std::string lock_arguments(const std::string& name, const std::optional<std::string>& key,
+                           const std::string& options) {
+  const std::string before = key ? "--key " + shell_word(*key) + " " : "";
+  if (name.starts_with('-'))
+    return before + (options.empty() ? "" : options + " ") + "-- " + shell_word(name);
+  return before + shell_word(name) + (options.empty() ? "" : " " + options);
 }
 
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
@@ -84,13 +122,15 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
     if (const std::string warning = warning_of_sandbox(local->directory); !warning.empty())
       context.tell({}, warning,
                    "use the default store, and let the service write to the host's /run/lock/klock.all");
+  context.store_options = store_options_of(flags, settings);
   context.settings = std::move(settings);
   return context;
 }
 
 Context reopen_context(const Context& context) {
   return {context.settings, context.say,
-          open_recorded_store(context.settings.url, context.settings, context.say, false)};
+          open_recorded_store(context.settings.url, context.settings, context.say, false),
+          context.store_options};
 }
 
 std::unique_ptr<LockStore> open_host_store(const Context& context) {
@@ -124,7 +164,7 @@ void tell_unwritten(const Context& context, const std::string& name, const std::
 
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
   tell_unwritten(context, name, lease.unwritten);
-  if (lease.gap) context.tell(name, lease.gap->what, lease.gap->hint);
+  if (lease.gap) context.tell(name, lease.gap->what, context.completed_hint(lease.gap->hint));
   if (lease.fence_restarted)
     context.tell(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),
                  "reset every resource that has seen a higher fence");

@@ -19,6 +19,7 @@ struct Context {
   Settings settings;
   Messenger say{0};
   std::unique_ptr<LockStore> store;
+  RawValues store_options = {};  // the options of the command line that lead to `store`; no secrets
   SettingsList settings_list = {};
 
   // These print "NAME: what (store); hint" through `say`; explain() does so only with -v.
@@ -26,9 +27,20 @@ struct Context {
   void explain(const std::string& name, const std::string& what, const std::string& hint = {}) const;
   // Like report_failure(), for an error that concerns the store.
   int fail(const std::string& name, const Error& error) const;
+
+  // Every command that a message offers must come from here, so that a pasted line reaches this store.
+  // Returns "klock SUBCOMMAND", `store_options` and `arguments`, which are quoted for a shell already.
+  std::string command(const std::string& subcommand, const std::string& arguments = {}) const;
+  // A store knows no command line. This passes the command in one of its hints through command().
+  std::string completed_hint(std::string hint_of_store) const;
+
   // For one request to the store that is sent now.
   Instant deadline() const { return BootClock::now() + settings.store_timeout.value; }
 };
+
+// The arguments for Context::command() that name a lock. `options` are further options, quoted already.
+std::string lock_arguments(const std::string& name, const std::optional<std::string>& key = {},
+                           const std::string& options = {});
 
 // Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);

@@ -6,7 +6,6 @@
 #include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/nesting/deferred_release.hpp"
-#include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/nesting/token_limit.hpp"
@@ -160,9 +159,9 @@ class ShellAcquisition {
       if (own_) {
         if (pool_)
           tell("this shell or its caller holds every item already",
-               "klock release " + name() + ":ITEM releases one");
+               release_command(name() + ":ITEM") + " releases one");
         else
-          tell("this shell or its caller holds it already", "klock release " + name() + " releases it");
+          tell("this shell or its caller holds it already", release_command(name()) + " releases it");
         return {busy_status()};
       }
       if (without_token_.report(context(), request_.name, true, busy_status())) return {busy_status()};
@@ -202,6 +201,10 @@ class ShellAcquisition {
 
   void tell(const std::string& what, const std::string& hint) const { context().tell(name(), what, hint); }
 
+  std::string release_command(const std::string& lock) const {
+    return context().command("release", lock_arguments(lock, request_.key));
+  }
+
   void release(const Lease& lease, const std::string& why = {}) {
     const Instant limit = std::min(lease.deadline, BootClock::now() + k_local_release);
     static_cast<void>(hold_->release({EventKind::gave_up, why}, limit, {}));
@@ -238,12 +241,9 @@ class ShellAcquisition {
     if (!fallback_policy_.is_locked() || isatty(STDOUT_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return;
     // Our terminal may be one that `su --pty` has made, and whose content goes into a pipe.
     if (find_output_reader(ancestor_processes()).is_piped) return;
-    const auto command = [&](const char* subcommand) {
-      return suggest_command(subcommand, context(), request_.flags, name(), request_.key);
-    };
     tell("held until " + describe_end_of(lease),
          "to release it: KLOCK_TOKEN=" + token_text({claim_.token, fallback_policy_.fallback()}) + " " +
-             command("release"));
+             release_command(name()));
     if (request_.maintenance) return;
     const char* const usual = request_.shell == Shell::fish
                                   ? "set lock (klock acquire ...); and eval $lock; or exit"

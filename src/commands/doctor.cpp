@@ -115,6 +115,7 @@ int doctor(const DoctorRequest& request) {
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);
+  for (Finding& finding : *findings) finding.remedy = context->completed_hint(finding.remedy);
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "doctor", {}, written.error());

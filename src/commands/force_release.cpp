@@ -11,6 +11,7 @@
 #include "holder/identity.hpp"
 #include "output/jobs/jobs.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <unistd.h>
 
@@ -71,7 +72,7 @@ class ForcedRelease {
     if (request_.key || state.occupancy != Occupancy::free) return state;
     KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), Interrupt{}));
     if (others.empty()) return state;
-    KLOCK_TRY(other, only_one_of(others));
+    KLOCK_TRY(other, only_one_of(context_, others));
     lock_ = std::move(other);
     return choose_spelling();
   }
@@ -105,9 +106,12 @@ class ForcedRelease {
   void tell_of_free_lock() {
     const auto job = job_of_free_lock(context_, lock_, request_.key);
     if (!job || !job->current) return no("nobody holds it", {});
-    const std::string lock = arguments_for_lock(context_, job->lock.name, job->current->key);
-    no("nobody holds it, but " + describe_running(*job->current, lock),
-       "to stop that run: klock force-release " + lock + " --id " + shell_word(job->current->hold));
+    const auto lock = [&](const std::string& options) {
+      return arguments_for_lock(context_, job->lock.name, job->current->key, options);
+    };
+    no("nobody holds it, but " + describe_running(*job->current, lock({})),
+       "to stop that run: " +
+           context_.command("force-release", lock("--id " + shell_word(job->current->hold))));
   }
 
   void tell_who_is_next(const LockState& state) const {
@@ -115,8 +119,10 @@ class ForcedRelease {
     const std::size_t others = state.waiters.size() - 1;
     const std::string what = describe_process(state.waiters.front().who) + " waits, and will start next" +
                              (others == 0 ? "" : ", before " + std::to_string(others) + " more");
-    const std::string hint = "to keep the job from starting, run 'klock pause " +
-                             shell_word(flock_path(lock_.name).value_or(request_.name)) + " --for 12h' first";
+    const std::string job =
+        lock_arguments(flock_path(lock_.name).value_or(request_.name), request_.key, "--for 12h");
+    const std::string hint =
+        "to keep the job from starting, run '" + context_.command("pause", job) + "' first";
     (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, what, store_.describe(), hint));
   }
 
@@ -173,7 +179,7 @@ class ForcedRelease {
       const Result<EvictionResult>& result = results[i];
       if (!result && how == How::remove && result.error().kind == ErrorKind::system) {
         // Report that this hold cannot be removed, and go on with the other holds.
-        tell(of(holder) + result.error().what, result.error().hint);
+        tell(of(holder) + result.error().what, context_.completed_hint(result.error().hint));
         worst_ = std::max<int>(worst_, k_exit_system);
         continue;
       }
@@ -199,7 +205,8 @@ class ForcedRelease {
         tell(of(holder) + "ended by itself meanwhile", {});
         break;
       case Eviction::changed:
-        no(of(holder) + "somebody else holds it now", "look again: klock status " + request_.name);
+        no(of(holder) + "somebody else holds it now",
+           "look again: " + context_.command("status", lock_arguments(request_.name, request_.key)));
         break;
       case Eviction::foreign:
         no(of(holder) + "held by another client, which can't be asked to stop",

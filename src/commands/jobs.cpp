@@ -28,7 +28,7 @@ Result<int> forget_job(const Context& context, const std::string& name) {
         .note_pause(job.lock, rest_of_pause(context, job.lock, *state->pause).value_or(k_job_life));
   KLOCK_TRY(was_there, std::move(forgotten));
   if (was_there) return k_exit_ok;
-  context.tell(name, "there is no such job", "'klock jobs' lists them");
+  context.tell(name, "there is no such job", "'" + context.command("jobs") + "' lists them");
   return k_exit_no;
 }
 

@@ -46,7 +46,7 @@ std::size_t keep_older(std::vector<LockState>& states, Duration age) {
 void tell_unknown(const Context& context, std::size_t count) {
   if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
   const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";
-  context.tell("list", holds + " of unknown age left out", "see them with klock list");
+  context.tell("list", holds + " of unknown age left out", "see them with " + context.command("list"));
 }
 
 }  // namespace

@@ -46,7 +46,7 @@ class PauseChange {
     for (const Selection& selection : selections) {
       subject_ = selection.argument;
       if (selection.jobs.empty())
-        refuse("no recorded job matches", "'klock jobs' lists the jobs");
+        refuse("no recorded job matches", "'" + context_.command("jobs") + "' lists the jobs");
       else
         KLOCK_CHECK(resumes() ? resume(selection) : pause(selection));
     }
@@ -129,7 +129,7 @@ class PauseChange {
   std::string limits_of_pause(const NamedJob& job) const {
     const auto state = context_.store->inspect(job.lock, context_.deadline(), {});
     if (state && state->occupancy == Occupancy::held)
-      return "its holder goes on, unless you use 'klock force-release'";
+      return "its holder goes on, unless you use '" + context_.command("force-release") + "'";
     return job.has_run ? "" : "no run of this name is recorded";
   }
 

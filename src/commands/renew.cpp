@@ -34,7 +34,9 @@ Result<int> renew_hold(const ScriptHold& held) {
         "warning: the lease is now shorter, and ends in " + format_duration(held.context.settings.ttl.value),
         "give renew a --ttl too");
   if (renewed->stop && !renewed->stop->released)
-    held.tell(describe_stop(*renewed->stop), "klock release " + held.request.name + " releases the lock");
+    held.tell(describe_stop(*renewed->stop),
+              held.context.command("release", lock_arguments(held.request.name, held.request.key)) +
+                  " releases the lock");
   return k_exit_ok;
 }
 

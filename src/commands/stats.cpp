@@ -47,7 +47,8 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
   const std::string store = context.store->describe();
   std::string hint =
       other ? "the statistics are full and may count it as (other); give other jobs a common --group"
-            : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
+            : "has the job ever run with this store and prefix? '" + context.command("stats") +
+                  "' lists the groups";
   if (const std::string group = group_of(pattern, {}); group != pattern && !other)
     hint += "; without --group, this name counts in the group '" + group + "'";
   if (period > k_least_group_life)

@@ -148,6 +148,11 @@ const Option* find_setting(std::string_view name) {
   return nullptr;
 }
 
+bool finds_locks(std::string_view name) {
+  const Option* const setting = find_setting(name);
+  return setting != nullptr && setting->trait == Trait::finds_locks;
+}
+
 std::vector<std::string_view> setting_variables() {
   Listed<std::string_view> variables;
   for (const Option* row : k_rows)

@@ -22,6 +22,9 @@ std::span<const Option* const> setting_options();
 // Returns nullptr if no setting has that name.
 const Option* find_setting(std::string_view name);
 
+// Whether `name` is a setting with Trait::finds_locks.
+bool finds_locks(std::string_view name);
+
 // Whether `row` names the subcommand in `uses` or `also_for`. k_with_a_store counts for every subcommand, and
 // k_everywhere for none.
 bool counts_for(const Option& row, std::string_view subcommand);

@@ -127,8 +127,9 @@ bool FallbackPolicy::fall_back(Error& error) {
 
 void FallbackPolicy::use(Fallback fallback) {
   fallback_ = fallback;
-  fallback_context_.emplace(
-      Context{context_.settings, context_.say, open_fallback_store(context_, fallback)});
+  fallback_context_.emplace(Context{context_.settings, context_.say, open_fallback_store(context_, fallback),
+                                    context_.store_options});
+  fallback_context_->store_options["url"].value = "local:";
 }
 
 const char* FallbackPolicy::how() const {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/overdue.hpp"
 
-#include "app/nesting/hold_advice.hpp"
 #include "config/values/duration.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <algorithm>
 
@@ -70,7 +70,7 @@ int Overdue::report(const Context& context, const LockRequest& request) const {
   context.tell(name,
                "overdue: held for more than " + format_duration(context.settings.overdue.value) + " by " +
                    describe_holder(*holder_),
-               "to stop it: " + suggest_command(subcommand.c_str(), context, request.flags, name, key));
+               "to stop it: " + context.command(subcommand, lock_arguments(name, key)));
   return k_exit_overdue;
 }
 

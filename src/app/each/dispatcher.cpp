@@ -186,7 +186,7 @@ class Dispatcher {
     }
     if (pause_) {
       causes.push_back(describe_pause(*pause_));
-      hint = "after 'klock resume', start klock each again";
+      hint = "after '" + context_.command("resume") + "', start klock each again";
     }
     if (schedule_.has_most_failures()) {
       causes.push_back("--max-failures " + std::to_string(*batch_.request.max_failures) + " is reached");

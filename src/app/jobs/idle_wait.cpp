@@ -62,9 +62,9 @@ Result<Activity> poll_activity(const Context& context, const std::vector<LockNam
 
 int report_activity(const Context& context, const Activity& activity) {
   for (const auto& [name, state] : activity.held)
-    context.tell(
-        shown_job_name(name), busy_text(to_busy(state)),
-        "wait longer, or run: klock force-release " + arguments_for_lock(context, name, state.lock.key));
+    context.tell(shown_job_name(name), busy_text(to_busy(state)),
+                 "wait longer, or run: " +
+                     context.command("force-release", arguments_for_lock(context, name, state.lock.key)));
   for (const std::string& name : activity.resumed)
     context.tell(shown_job_name(name), "its pause has ended during the wait", "pause it again");
   return activity.held.empty() && activity.resumed.empty() ? k_exit_ok : k_exit_busy;

@@ -5,7 +5,6 @@
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "lease/jobs/job_record.hpp"
-#include "util/text/shell_word.hpp"
 
 #include <algorithm>
 
@@ -154,9 +153,10 @@ std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName
   return std::move(job);
 }
 
-std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key) {
+std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key,
+                               const std::string& options) {
   const auto plain = plain_name(context.settings.prefix.value, key);
-  return plain ? shell_word(shown_job_name(*plain)) : "--key " + shell_word(key) + " " + shell_word(name);
+  return plain ? lock_arguments(shown_job_name(*plain), {}, options) : lock_arguments(name, key, options);
 }
 
 Result<NamedJob> job_named(const Context& context, const std::string& name,

@@ -22,8 +22,9 @@ std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName
                                           const std::optional<std::string>& key);
 
 // The arguments, quoted for a shell, by which `status` and `force-release` find the lock `key` of a run of
-// the job `name`.
-std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key);
+// the job `name`. See lock_arguments() for `options`.
+std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key,
+                               const std::string& options = {});
 
 struct NamedJob {
   LockName lock;  // with the key that the job has last used

@@ -79,11 +79,11 @@ void warn_of_hidden_file(const Context& context, const std::string& name) {
                  "ask as a user who may read it");
 }
 
-Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {
+Result<LockName> only_one_of(const Context& context, const std::vector<LockState>& namesakes) {
   if (namesakes.size() == 1) return namesakes.front().lock;
   return failure(ErrorKind::usage, "several locks have this name",
-                 "choose one, such as --key " + escape_text(namesakes.front().lock.key) +
-                     "; 'klock list --json' has all keys");
+                 "choose one, such as --key " + escape_text(namesakes.front().lock.key) + "; '" +
+                     context.command("list --json") + "' has all keys");
 }
 
 }  // namespace klock

@@ -32,6 +32,6 @@ Result<std::optional<LockState>> held_file_of(const Context& context, const Lock
 void warn_of_hidden_file(const Context& context, const std::string& name);
 
 // Returns the only lock in `namesakes`, which must not be empty. Errors: usage, if there are several.
-Result<LockName> only_one_of(const std::vector<LockState>& namesakes);
+Result<LockName> only_one_of(const Context& context, const std::vector<LockState>& namesakes);
 
 }  // namespace klock

@@ -3,7 +3,6 @@
 
 #include "app/compat/legacy_keys.hpp"
 #include "holder/holding_ancestor.hpp"
-#include "output/shell_quote.hpp"
 
 #include <unistd.h>
 
@@ -11,21 +10,9 @@
 
 namespace klock {
 
-std::string suggest_command(const char* subcommand, const Context& context, const RawValues& flags,
-                            const std::string& name, const std::optional<std::string>& key) {
-  std::string text = std::string("klock ") + subcommand;
-  if (flags.contains("url")) text += " --url " + shell_word(context.store->describe());
-  for (const char* option : {"config", "prefix", "password-file"})
-    if (const auto flag = flags.find(option); flag != flags.end())
-      text += " --" + flag->first + " " + shell_word(flag->second.value);
-  if (key) text += " --key " + shell_word(*key);
-  return text + (name.starts_with('-') ? " -- " : " ") + shell_word(name);
-}
-
 HoldAdvice advise_without_token(const Context& context, const HoldingRequest& request, const LockName& lock) {
-  const std::string force =
-      "to end somebody else's hold: " +
-      suggest_command("force-release", context, request.flags, request.name, request.key);
+  const std::string force = "to end somebody else's hold: " +
+                            context.command("force-release", lock_arguments(request.name, request.key));
   const Instant deadline = std::min(context.deadline(), BootClock::now() + std::chrono::seconds(2));
   const auto states = inspect_with_legacy(*context.store, lock, deadline, {});
   if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())

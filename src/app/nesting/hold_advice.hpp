@@ -5,15 +5,9 @@
 #include "app/context.hpp"
 #include "app/requests.hpp"
 
-#include <optional>
 #include <string>
 
 namespace klock {
-
-// Returns "klock SUBCOMMAND NAME" for use in a message. It repeats --url, --config, --prefix, --password-file
-// and --key if they were given, and contains no secrets.
-std::string suggest_command(const char* subcommand, const Context& context, const RawValues& flags,
-                            const std::string& name, const std::optional<std::string>& key);
 
 struct HoldAdvice {
   std::string holder;  // a description of the holder; empty if none was seen

@@ -102,10 +102,8 @@ std::string places_text(const std::vector<HoldPlace>& places) {
 }
 
 bool options_choose_the_place(const LockRequest& request) {
-  return request.key || std::any_of(request.flags.begin(), request.flags.end(), [](const auto& flag) {
-           const Option* const setting = find_setting(flag.first);
-           return setting != nullptr && setting->trait == Trait::finds_locks;
-         });
+  return request.key ||
+         std::ranges::any_of(request.flags, [](const auto& flag) { return finds_locks(flag.first); });
 }
 
 // Whether `shell` has started one of our callers with `&`.

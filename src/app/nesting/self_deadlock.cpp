@@ -210,7 +210,7 @@ bool SelfDeadlockCheck::adopt(const Context& context, std::vector<Claim>& claims
   return true;
 }
 
-std::string SelfDeadlockCheck::remedy(const std::string& name) const {
+std::string SelfDeadlockCheck::remedy(const Context& context, const std::string& name) const {
   if (purpose_ == Purpose::flock) return "lock the file only once";
   const std::string end_keeper =
       "kill " + std::to_string(ancestor_.keeper) + " ends that hold (that is its keeper)";
@@ -218,7 +218,7 @@ std::string SelfDeadlockCheck::remedy(const std::string& name) const {
     return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD" +
            (ancestor_.keeper != 0 ? "; " + end_keeper : "");
   if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it stays held until this command has ended";
-  if (known_token_of(holder_.id)) return "klock release " + name + " releases it";
+  if (known_token_of(holder_.id)) return context.command("release", lock_arguments(name)) + " releases it";
   if (ancestor_.keeper != 0) return "its token is not in KLOCK_HELD, but " + end_keeper;
   return "klock run can join that hold if it gets KLOCK_HELD, as with sudo --preserve-env=KLOCK_HELD";
 }
@@ -228,7 +228,7 @@ std::optional<int> SelfDeadlockCheck::report(const Context& context, const std::
   if (finding_ != Finding::in_the_way || (!waits && busy_status == k_exit_ok)) return std::nullopt;
   context.tell(
       name, "busy, held by " + describe_process(holder_.who) + ": this shell or its caller holds it already",
-      remedy(name));
+      remedy(context, name));
   return busy_status != k_exit_ok ? busy_status : k_exit_busy;
 }
 

@@ -46,7 +46,7 @@ class SelfDeadlockCheck {
   bool can_join(const Context& context, const LockState& state);
   std::size_t count_own(const Context& context, const LockState& state);
   bool is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell);
-  std::string remedy(const std::string& name) const;
+  std::string remedy(const Context& context, const std::string& name) const;
 
   const Purpose purpose_;
   const Interrupt interrupt_;

@@ -15,7 +15,6 @@ namespace klock {
 namespace {
 
 constexpr char k_lease_ended_first[] = "the lease ended by itself before the release";
-constexpr char k_doubtful_mark[] = "the mark of --once may be missing: see 'klock once show'";
 
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
@@ -64,6 +63,9 @@ class Release {
   void note_marker(bool complete, ReleaseResult& released);
   void tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const;
   bool gives_up();
+  std::string doubtful_mark() const {
+    return "the mark of --once may be missing: see '" + context_.command("once show") + "'";
+  }
   const Claim& claim_of(const HeldLock& lock) const {
     return *std::find_if(claims_.begin(), claims_.end() - 1,
                          [&](const Claim& claim) { return claim.lock.as_typed() == lock.name; });
@@ -101,7 +103,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (now >= lock.lease.deadline) {
     lock.hold->release_as_lost(k_lease_ended_first);
     if (complete && may_mark_late()) return unconfirmed(lock, true, k_lease_ended_first);
-    if (complete) context_.tell(lock.name, k_lease_ended_first, k_doubtful_mark);
+    if (complete) context_.tell(lock.name, k_lease_ended_first, doubtful_mark());
     return complete ? End::unknown : ends(End::unknown, k_lease_ended_first);
   }
   Instant deadline = std::min(until, limit);
@@ -148,12 +150,12 @@ void Release::tell_remarks(const HeldLock& lock, const ReleaseResult& released, 
     context_.tell(lock.name,
                   "the command has exited with 0 after SIG" + signal_name(signal) +
                       ", so --once counts its work as completed",
-                  "if the work is unfinished, remove the mark with 'klock once clear'");
+                  "if the work is unfinished, remove the mark with '" + context_.command("once clear") + "'");
 }
 
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
   std::string hint = lock.lease.deadline == k_never ? "" : "the lease ends by itself";
-  if (complete) hint += std::string(hint.empty() ? "" : ", but ") + k_doubtful_mark;
+  if (complete) hint += std::string(hint.empty() ? "" : ", but ") + doubtful_mark();
   if (complete && may_mark_late()) {
     owes_marker_ = true;
     hint = "waiting for the store, to set the mark of --once";
@@ -177,7 +179,7 @@ bool Release::write_owed_marker(const HeldLock& lock) {
     why = written.error().what;
     break;
   }
-  context_.tell(lock.name, why, k_doubtful_mark);
+  context_.tell(lock.name, why, doubtful_mark());
   return false;
 }
 

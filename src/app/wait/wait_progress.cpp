@@ -59,7 +59,7 @@ Instant WaitProgress::operator()(const Busy& busy) {
   if (!busy.why_polling.empty() && !std::exchange(polling_told_, true)) {
     if (std::exchange(shown_, false)) draw(k_clear_line);
     context_.tell(name_, busy.why_polling + ", so klock looks again and again until it is free",
-                  "klock doctor shows why");
+                  context_.command("doctor") + " shows why");
   }
   if (!on_terminal_ && !context_.say.verbose()) return k_never;
   const std::string holder = waited_for(busy, on_terminal_);

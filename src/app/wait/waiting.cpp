@@ -13,7 +13,6 @@
 namespace klock {
 namespace {
 
-constexpr char k_resume_hint[] = "'klock resume' ends the pause";
 constexpr Duration k_reconnect = std::chrono::seconds(30);
 constexpr Duration k_time_for_release = std::chrono::seconds(1);
 
@@ -69,7 +68,9 @@ void report_busy(const Context& context, const std::string& name, const Busy& bu
                                : "it does not wait because of '" + wait.typed + "' in " + wait.where;
   const std::string what =
       items > 1 && !busy.pause ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
-  const std::string advice = busy.pause ? k_resume_hint : waited || busy.full ? "" : hint;
+  const std::string advice = busy.pause            ? "'" + context.command("resume") + "' ends the pause"
+                             : waited || busy.full ? ""
+                                                   : hint;
   status == k_exit_ok ? context.explain(name, what, advice) : context.tell(name, what, advice);
 }
 

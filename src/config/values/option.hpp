@@ -92,7 +92,7 @@ enum class Trait {
   repeats,    // every occurrence counts, not only the last
   ends_line,  // the rest of the command line is ignored, as after --help
   // The option says which store or prefix to use, or how to reach the store. Completion passes it on when it
-  // looks up lock names, and app/nesting/hold_places.cpp tests for it.
+  // looks up lock names. So do the commands that messages offer, and the places of holds.
   finds_locks,
   is_the_command  // the option's value is the command (-c), so no other command may follow
 };

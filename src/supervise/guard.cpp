@@ -72,6 +72,7 @@ struct CommandState {
   StopCause cause_ = StopCause::none;
   bool asked_to_end_ = false;   // the command's processes were sent a HUP, INT, QUIT or TERM
   bool has_timed_out_ = false;  // timeout(1) has sent that signal
+  int sent_stop_signal_ = 0;    // stays 0 if the stop begins with SIGKILL
   Instant kill_at_ = k_never;
   Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
   Duration time_to_kill_{};     // see time_to_kill()
@@ -356,8 +357,8 @@ void Guard::supervise_command() {
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (!killing_ && BootClock::now() >= kill_due()) {  // not `now`: begin_stop() has taken time
     killing_ = true;
-    shared_.needed_kill =
-        cause_ == StopCause::none && shared_.passed_on != 0 && (!command_dead_ || all_.alive());
+    const int signal = cause_ == StopCause::none ? shared_.passed_on.load() : sent_stop_signal_;
+    if (signal != 0 && (!command_dead_ || all_.alive())) shared_.outlasted = signal;
   }
   if (killing_ && is_lock_going(now)) all_.include_inner_runs();
   if (killing_)
@@ -487,10 +488,12 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   kill_at_ = std::min(kill_at_, now + kill_after() + (stops_itself ? k_time_for_releases : Duration()));
   if (now >= kill_due()) return;
   const Duration used = thread_processor_time();
-  if (stops_itself)
+  if (stops_itself) {
     kill(command_, k_stop_runs_signal);
-  else
-    report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
+  } else {
+    sent_stop_signal_ = options_.stop_signal;
+    report_refusal(all_.end_with(sent_stop_signal_), sent_stop_signal_);
+  }
   all_.signal(SIGCONT);
   if (all_.is_large()) time_to_kill_ = time_to_kill(thread_processor_time() - used);
 }
@@ -540,8 +543,9 @@ void Guard::finish() {
     leave();
   }
   if (const Instant deadline = shared_.deadline();
-      cause_ != StopCause::none && options_.on_stopped && may_have_descendants())
-    options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
+      cause_ != StopCause::none && options_.on_stopped && may_have_descendants() &&
+      options_.on_stopped(deadline == k_never ? k_never : deadline - margin()))
+    shared_.outlasted = options_.stop_signal;
   if (has_missed_a_process()) leftover_ = Leftover::missed;
   // Processes that keep the lock need a keeper from now on, or a stop, and a frozen klock would see to
   // neither.

@@ -22,8 +22,8 @@ struct GuardState {
   std::atomic<StopCause> stop{StopCause::none};      // why the klock process wants a stop; set only once
   std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // see Job::bound_kill_after()
   std::atomic<bool> stays{false};  // see Job::is_guard_staying(); the klock process clears it
-  std::atomic<int> passed_on{0};   // the guard writes these two; see PassedOn
-  std::atomic<bool> needed_kill{false};
+  std::atomic<int> passed_on{0};   // the guard writes these two; see CommandEnded
+  std::atomic<int> outlasted{0};
   // The command's process writes the next four members itself, between its fork and its exec.
   std::atomic<pid_t> command{0};
   std::atomic<bool> in_group{false};  // the command has entered its process group

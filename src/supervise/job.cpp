@@ -330,10 +330,8 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSigna
   }
   over = true;
   take_terminal_back();
-  return CommandEnded{report.value,
-                      static_cast<StopCause>(report.stopped),
-                      report.leftover,
-                      {shared->passed_on, shared->needed_kill}};
+  return CommandEnded{report.value, static_cast<StopCause>(report.stopped), report.leftover,
+                      shared->passed_on, shared->outlasted};
 }
 
 // Called when job control has suspended a command that runs in a process group of its own.
@@ -382,10 +380,9 @@ JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   while (waitpid(-1, nullptr, WNOHANG) > 0) {
   }
   take_terminal_back();
-  return CommandEnded{status.value_or(SIGKILL),
-                      StopCause::guard_gone,
-                      has_living_child() ? Leftover::missed : Leftover::none,
-                      {shared->passed_on, shared->needed_kill}};
+  return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone,
+                      has_living_child() ? Leftover::missed : Leftover::none, shared->passed_on,
+                      shared->outlasted};
 }
 
 void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const {

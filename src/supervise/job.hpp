@@ -72,8 +72,8 @@ struct JobOptions {
   std::function<void(bool started, Instant deadline)> on_klock_gone;
   // The guard calls this when a stop has ended the command but not all its descendants, while the klock
   // process lives, which may be frozen or blocked. The function stops further processes, and kills them by
-  // `limit`.
-  std::function<void(Instant limit)> on_stopped;
+  // `limit`. It returns whether that has needed SIGKILL.
+  std::function<bool(Instant limit)> on_stopped;
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
@@ -96,12 +96,6 @@ enum class Leftover : std::int32_t {
   missed      // a stop or an ending signal has not reached them; they may be daemons
 };
 
-// The last HUP, INT, QUIT or TERM that klock or the guard has received and passed on to the command.
-struct PassedOn {
-  int signal = 0;
-  bool needed_kill = false;  // processes were left after `kill_after`, and have got SIGKILL
-};
-
 struct CommandStarted {
   pid_t pid;
 };
@@ -112,7 +106,9 @@ struct CommandEnded {
   std::optional<int> wait_status;  // nullopt: the command was never started
   StopCause stopped;
   Leftover leftover = Leftover::none;
-  PassedOn passed_on = {};
+  int passed_on = 0;  // the last HUP, INT, QUIT or TERM that klock or the guard has passed on to the command
+  // That signal or the stop signal, if processes have outlasted their time after it, and have got SIGKILL.
+  int outlasted = 0;
 };  // The command and all processes that had to end with it are dead. The last event of this start().
 using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 

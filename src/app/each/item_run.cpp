@@ -50,7 +50,7 @@ Result<std::optional<ItemEnd>> try_item_lock(Run& run) {
 // Words a failure as `klock run` would, but in one line. Returns nullopt if the command has succeeded.
 std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, const JobOutcome& end) {
   std::string cause = describe_end(end);
-  if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on.signal; signal != 0)
+  if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on; signal != 0)
     cause = "the command was interrupted by SIG" + signal_name(signal);
   else if (end.stopped != StopCause::none)
     cause = "the command was stopped";
@@ -62,6 +62,10 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
                        hint = advice;
                      });
   if (run.outcome.report.exit_status == 0 && end.stopped == StopCause::none) return std::nullopt;
+  if (const auto killed = warn_of_kill(end.outlasted)) {
+    why += "; " + killed->what;
+    hint += (hint.empty() ? "" : "; ") + killed->hint;
+  }
   ItemResult result = report_failed_item(batch, run.context(), *run.request.item, why, hint);
   // Only the words about a failed start, or about the command's own status, can name the program.
   if (end.exec_error || run.outcome.report.outcome == Outcome::completed) result.cause = cause;

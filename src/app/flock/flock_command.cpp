@@ -72,7 +72,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   run.plan.job.tree = run.settings.tree.value;
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
-  run.plan.job.on_stopped = [&](Instant limit) { invocation.stop_left_behind(limit); };
+  run.plan.job.on_stopped = [&](Instant limit) { return invocation.stop_left_behind(limit); };
   run.plan.job.on_klock_gone = [&](bool started, Instant deadline) {
     end_in_guard(run, invocation, started, deadline);
   };

@@ -186,7 +186,7 @@ void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) 
   end.lost =
       lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
   if (context_.settings.on_lost.value != OnLost::stop) return;
-  stop_left_behind(lock.lease.deadline - k_usual_kill_margin);
+  if (stop_left_behind(lock.lease.deadline - k_usual_kill_margin)) end.outlasted = stop_signal_;
   give_back_ = file_.is_inherited();
 }
 
@@ -224,7 +224,8 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   }
   if (was_stopped) {
     const Instant deadline = lock.lease.deadline;
-    stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_kill_margin);
+    if (stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_kill_margin))
+      end.outlasted = stop_signal_;
     give_back_ = file_.is_inherited();
     if (give_back_) {
       warn_of_other_users(end);
@@ -256,9 +257,8 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   return true;
 }
 
-void FlockInvocation::stop_left_behind(Instant deadline) const {
-  if (!lock_) return;
-  if (file_.is_inherited() && !may_have_descendants()) return;
+bool FlockInvocation::stop_left_behind(Instant deadline) const {
+  if (!lock_ || (file_.is_inherited() && !may_have_descendants())) return false;
   const auto users = [this, &lock = *lock_](Descriptors which) {
     std::vector<FileLockUser> found = users_of(lock, which, fd());
     // While the locker lives, a lock without one is another reader's.
@@ -282,6 +282,7 @@ void FlockInvocation::stop_left_behind(Instant deadline) const {
   ProcessStop stop(std::move(plan));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
     sleep_until(next, {});
+  return stop.outlasted() != 0;
 }
 
 }  // namespace klock

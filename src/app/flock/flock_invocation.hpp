@@ -100,7 +100,8 @@ class FlockInvocation {
   // Stops the processes that the command has left behind and that still have the file's lock. They are killed
   // by `deadline`. If the descriptor is the caller's, only our descendants count. The guard may call this
   // too.
-  void stop_left_behind(Instant deadline) const;
+  // Returns whether a process has needed SIGKILL.
+  bool stop_left_behind(Instant deadline) const;
 
  private:
   bool is_shared() const { return request_.mode == Mode::shared; }

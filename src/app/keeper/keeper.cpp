@@ -357,6 +357,8 @@ class Keeper {
 
   [[noreturn]] void release_and_exit(std::string why) {
     notice_.withdraw();
+    if (const auto killed = warn_of_kill(stop_ ? stop_->outlasted() : 0))
+      tell(killed->what, killed->hint + ", or for acquire with kill-after in klock.toml");
     if (!lost_ && !expired_) notice_.await_others();
     // The sender of a stop request is to hear whether the script has ended, and a trap cannot end before its
     // `klock release` has returned. If we die meanwhile, the guard must not signal the script.

@@ -156,10 +156,13 @@ void ProcessStop::send_kills(Instant limit) {
     // run's guard is never killed, because it releases those locks if the nested run is killed.
     const bool releases =
         is_guard(member.facts) || (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
-    if (releases)
+    if (releases) {
       kill(member.facts.pid, SIGCONT);
-    else
-      record_kill(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
+      continue;
+    }
+    const bool sent = kill(member.facts.pid, SIGKILL) == 0;
+    record_kill(member.facts.pid, sent);
+    if (sent && !member.of_trap && due > begun_) outlasted_ = plan_.signal;
   }
   const bool is_fruitless = all_are_due && (plan_.shell != nullptr || searched_at_ >= all_due) && !reached &&
                             (refused_ != 0 || (members_.empty() && !may_have_heir_));

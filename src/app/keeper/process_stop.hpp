@@ -59,6 +59,9 @@ class ProcessStop {
   void spare_shell();
   bool has_spared_shell() const { return has_spared_shell_; }
 
+  // StopPlan::signal if a process has outlasted its time after that signal, and has got SIGKILL; otherwise 0.
+  int outlasted() const { return outlasted_; }
+
   // The next five functions report what the last tend() has found.
   bool has_steps_of(pid_t shell) const;  // whether anything lives but `shell` and the commands of its trap
   bool any_alive() const {
@@ -113,6 +116,7 @@ class ProcessStop {
   bool may_have_heir_ = false;  // an orphan has ended during the last thorough search, perhaps after a fork
   int empty_searches_ = 0;      // incomplete searches in a row that have found no orphan
   bool has_killed_ = false;
+  int outlasted_ = 0;
   int fruitless_rounds_ = 0;  // calls of send_kills() in a row that were due, and have reached no process
   bool stuck_ = false;
   pid_t refused_ = 0;

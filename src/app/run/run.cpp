@@ -117,10 +117,7 @@ void release_in_guard(Run& run, bool started) {
 void report_work(Run& run, const Work& work) {
   RunOutcome& outcome = run.outcome;
   const auto tell = run.teller(work.end.lock.empty() ? outcome.report.name : work.end.lock);
-  if (const PassedOn& passed_on = work.end.passed_on; passed_on.needed_kill)
-    tell("the job had not ended in time after SIG" + signal_name(passed_on.signal) +
-             ", so klock has sent SIGKILL",
-         "give it more time with -k");
+  if (const auto killed = warn_of_kill(work.end.outlasted)) tell(killed->what, killed->hint);
   if (work.answer)
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else

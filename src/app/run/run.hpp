@@ -82,7 +82,7 @@ struct Work {
   JobOutcome end;
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
   // An ending signal has come during the work, or a signal has ended the release.
-  bool is_signalled = end.asked_to_end != 0 || end.passed_on.signal != 0;
+  bool is_signalled = end.asked_to_end != 0 || end.passed_on != 0;
   bool has_result = true;                  // false: the job has neither succeeded nor failed
   bool may_mark = true;                    // false: not even a success gets the marker of --once
   bool is_marked = false;                  // the store has confirmed the marker of --once

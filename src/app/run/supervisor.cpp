@@ -285,6 +285,7 @@ Result<bool> Supervisor::on_job_event() {
       end_.stopped = ended->stopped;
       end_.leftover = ended->leftover;
       end_.passed_on = ended->passed_on;
+      end_.outlasted = ended->outlasted;
       return true;
     }
   }

@@ -36,7 +36,8 @@ struct JobOutcome {
   std::string lock;                         // the lock that `lost` or `stop_request` is about
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
-  PassedOn passed_on;
+  int passed_on = 0;                        // these two are those of CommandEnded
+  int outlasted = 0;
   Leftover leftover = Leftover::none;
   std::string survivor;  // the warning about a process that a stop has missed, for the log
 };

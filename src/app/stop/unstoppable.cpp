@@ -73,6 +73,13 @@ Warning warn_of_denied_signal(const SignalDenied& refusal) {
           "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
 }
 
+std::optional<Warning> warn_of_kill(int outlasted) {
+  if (outlasted == 0) return std::nullopt;
+  return Warning{
+      "the job had not ended in time after SIG" + signal_name(outlasted) + ", so klock has sent SIGKILL",
+      "give it more time with -k"};
+}
+
 Status GuardRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
   if (!store.capabilities().leases) return {};
   claim.reclaim = false;  // reclaiming needs the fence, which only the klock process knew

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// What a run says and does about a command that klock may not stop, because it runs as another user.
+// What a run says and does about a command that resists its stop: it runs as another user, or needs SIGKILL.
 #pragma once
 
 #include "lease/renewer.hpp"
@@ -31,6 +31,8 @@ std::optional<Warning> warn_of_program(const std::string& program,
 // The warning for a running process of the command that klock may not signal.
 Warning warn_of_process(pid_t pid);
 Warning warn_of_denied_signal(const SignalDenied& refusal);
+// Says that SIGKILL has cut short the clean-up after the signal `outlasted`; nullopt if that is 0.
+std::optional<Warning> warn_of_kill(int outlasted);
 
 // Renews the leases while this object lives. The guard uses it if the klock process is dead and the command
 // still runs.

@@ -53,9 +53,12 @@ Status Renewer::reserve() {
   return made;
 }
 
-Status Renewer::start() {
+Status Renewer::start(Instant from) {
   KLOCK_CHECK(make_thread());
-  if (!std::exchange(started_, true)) thread_->run([this] { run(); });
+  if (std::exchange(started_, true)) return {};
+  thread_->run([this, from] {
+    if (from == Instant() || sleep_until(from, Interrupt{stop_requested_.get()})) run();
+  });
   return {};
 }
 

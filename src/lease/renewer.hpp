@@ -67,8 +67,8 @@ class Renewer {
   // The hold is not used until start(). Does nothing for a hold that needs no renewal. Errors: system.
   Status reserve();
 
-  // Starts renewing. Errors: system.
-  Status start();
+  // Starts renewing. The thread does not touch the hold before `from`. Errors: system.
+  Status start(Instant from = {});
 
   // Like start(), for use after reserve(). Returns false if no thread could be created for a hold that needs
   // no renewal. In that case this call has checked for stop requests itself (see take_events()), and the

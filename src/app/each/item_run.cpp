@@ -96,28 +96,32 @@ ItemResult end_for_file(const Batch& batch, const Context& context, std::string_
                             "with --changed, list only files");
 }
 
-// Returns the state of the item's file if that differs from the state at the start of the call.
-std::optional<FileState> change_of_file(const Batch& batch, std::string_view item) {
+// Returns the state of the item's file if that differs from the state at the start of the call. A network
+// file system may stall for longer than the lease lasts, so see renew_during() for `end`.
+std::optional<FileState> change_of_file(const Batch& batch, Run& run, std::string_view item,
+                                        JobOutcome& end) {
   const FileState* const listed = batch.file_of(item);
   if (listed == nullptr) return std::nullopt;
-  const FileState current = current_file_state(item);
+  FileState current;
+  renew_during(run, end, [&] { current = current_file_state(item); });
   return current == *listed ? std::nullopt : std::optional(current);
 }
 
 // Runs the command under the item's lock, and releases the lock.
 Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
-  if (const auto change = change_of_file(batch, item)) {
+  JobOutcome before;
+  if (const auto change = change_of_file(batch, run, item, before)) {
     run.job.reset();
     run.locks->give_up("the file has changed or is missing");
     return end_for_file(batch, run.context(), item, *change);
   }
   // If the command cannot be stopped, the call has warned of that for all items.
-  KLOCK_TRY(work, supervise_work(run, false));
+  KLOCK_TRY(work, before.stop_request || !before.lost.empty() ? Work{before} : supervise_work(run, false));
   // A command that ends gracefully after a signal may have done only a part of its item.
   if (work.is_signalled && work.end.stopped == StopCause::none) work.end.stopped = StopCause::forced;
   // A command may move or delete the file that it has loaded.
   const auto change =
-      result_of(work.end) == RunResult::succeeded ? change_of_file(batch, item) : std::nullopt;
+      result_of(work.end) == RunResult::succeeded ? change_of_file(batch, run, item, work.end) : std::nullopt;
   work.may_mark = !change || change->is_missing();
   release_locks(run, work);
   if (work.is_marked) return ItemResult{ItemEnd::done};

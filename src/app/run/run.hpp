@@ -94,6 +94,10 @@ struct Work {
 // command. After an error (system) the command is dead and the locks are released.
 Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
+// Calls `task` while no command runs, and renews the lease of NAME for as long as `task` blocks. A loss or a
+// stop request ends the renewals, and is added to `end`. Without a thread, `task` runs without renewals.
+void renew_during(Run& run, JobOutcome& end, const std::function<void()>& task);
+
 // Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
 // permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
 // during the release is added to `work`. With --if-unavailable wait, then waits to write the marker of

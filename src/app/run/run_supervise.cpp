@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that starts the command and waits for its end.
+#include "app/acquire/lease_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/inherited_fence.hpp"
 #include "app/nesting/joined_slots.hpp"
@@ -109,6 +110,23 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 }
 
 }  // namespace
+
+void renew_during(Run& run, JobOutcome& end, const std::function<void()>& task) {
+  HeldLock& lock = run.locks->first();
+  if (lock.lease.deadline == k_never) return task();
+  Renewer renewer(*lock.hold, lock.lease, run.settings.ttl.value, [](Instant) {});
+  // A quick task must not interrupt a request, as that would cost the connection.
+  static_cast<void>(renewer.start(std::min(renewer.first_due(), BootClock::now() + k_settled)));
+  task();
+  renewer.stop();
+  lock.lease.deadline = renewer.deadline();
+  for (const RenewalEvent& event : renewer.take_events()) {
+    if (const auto* lost = std::get_if<Lost>(&event)) end.record_loss(lock, *lost);
+    if (const auto* asked = std::get_if<StopAsked>(&event))
+      end.record_stop_request(lock.name, asked->request);
+    if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock.name, k_reclaimed_text);
+  }
+}
 
 Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   run.signals.watch_all();

@@ -23,8 +23,6 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// The renewal threads start after this time at the latest. A shorter run needs no watch for stop requests.
-constexpr Duration k_settled = seconds(1);
 // How often lock files are checked until the renewal threads start: a removed file would let others in.
 constexpr Duration k_file_check_pause = milliseconds(50);
 // After this time we wake the guard in case it is frozen, because a frozen guard cannot report the command's
@@ -38,6 +36,18 @@ void JobOutcome::record_stop_request(const std::string& name, StopRequest reques
   if (stop_request || !lost.empty()) return;
   stop_request = std::move(request);
   lock = name;
+}
+
+std::string JobOutcome::record_loss(HeldLock& held, const Lost& loss) {
+  held.lost = true;
+  std::string why = loss.why + (loss.now ? " (" + describe_holder(*loss.now) + ")" : "");
+  if (stop_request || !lost.empty()) return why;
+  lost = why;
+  lock = held.name;
+  stop_request = loss.removed;
+  expired = loss.expired;
+  has_joined = held.lease.joined;
+  return why;
 }
 
 Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Context& context)
@@ -232,16 +242,8 @@ void Supervisor::on_renewal_events() {
 }
 
 void Supervisor::on(HeldLock& lock, const Lost& lost) {
-  lock.lost = true;
-  const std::string why = lost.why + (lost.now ? " (" + describe_holder(*lost.now) + ")" : "");
   const bool is_stopping = end_.stop_request && end_.lost.empty();
-  if (end_.lost.empty() && !end_.stop_request) {
-    end_.lost = why;
-    end_.lock = lock.name;
-    end_.stop_request = lost.removed;
-    end_.expired = lost.expired;
-    end_.has_joined = lock.lease.joined;
-  }
+  const std::string why = end_.record_loss(lock, lost);
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
   tell_when_writable(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)",
                      {});

@@ -25,6 +25,8 @@ namespace klock {
 struct JobOutcome {
   // Records a stop request for the lock `name`, unless a stop request or a loss has been recorded already.
   void record_stop_request(const std::string& name, StopRequest request);
+  // Marks `held` as lost. Records the loss under the same condition, and returns its description.
+  std::string record_loss(HeldLock& held, const Lost& loss);
 
   std::optional<int> wait_status;           // the command's status; nullopt: it was not started
   std::optional<int> exec_error;            // errno, if the command could not be started
@@ -41,6 +43,9 @@ struct JobOutcome {
   Leftover leftover = Leftover::none;
   std::string survivor;  // the warning about a process that a stop has missed, for the log
 };
+
+// The renewal threads start after this time at the latest. A shorter run needs no watch for stop requests.
+inline constexpr Duration k_settled = std::chrono::seconds(1);
 
 // From the command's start to its end, the supervisor forwards signals and keeps the leases alive. It has the
 // command stopped when a lease is lost, a stop request arrives, or the command's time is up. The renewal

@@ -8,7 +8,7 @@ import pytest
 from support import each, every_kind
 from support.each import GATED, await_output, states
 from support.every_kind import on
-from support.proc import holds_for
+from support.proc import holds_for, wait_until
 from support.records import jobs, pause, story
 from support.rights import KEYS, rights
 from support.runner import SHORT_LEASE, SHORT_TTL
@@ -131,14 +131,39 @@ def test_under_the_lock_the_file_is_examined_twice_past_the_cache(on_local, tmp_
     assert (tmp_path / "trace").read_text().count('"a", AT_STATX_FORCE_SYNC') == 2
 
 
+def start_stalled(klock, stalled, seconds):
+    """Starts a call whose first or second look at the file takes that long, and returns when that look has begun."""
+    trace = send(klock, "trace")
+    send(klock, "a")
+    klock.through = ["strace", "-f", "-o", trace, "-e", "trace=statx", "-e", f"inject=statx:delay_exit={seconds}s:when={stalled}"]
+    call = each.start(klock, "a", "--changed", *SHORT_LEASE, "--store-timeout", "1", "echo", env={"ASAN_OPTIONS": "detect_leaks=0"})
+    klock.through = []
+    wait_until(lambda: "DELAYED" in trace.read_text(), timeout=20, what="the file system stalls")
+    return call
+
+
 @pytest.mark.deep
-@pytest.mark.parametrize("stalled, output, status", [(1, "", 123), (2, "a\n", 69)], ids=["before", "after"])
-def test_if_the_file_system_stalls_beyond_the_lease_no_command_starts_and_no_mark_is_set(on_redis, stalled, output, status):
-    send(on_redis, "a")
-    on_redis.through = ["strace", "-f", "-o", "/dev/null", "-e", "trace=statx", "-e", f"inject=statx:delay_exit={1.5 * SHORT_TTL}s:when={stalled}"]
-    done = each.run(on_redis, "a", "--changed", *SHORT_LEASE, "echo", env={"ASAN_OPTIONS": "detect_leaks=0"})
-    on_redis.through = []
-    assert (done.status, done.out) == (status, output) and "lease" in done.err and states(on_redis, "a", "--changed") == ["pending"]
+@on("redis", "postgres")
+@pytest.mark.parametrize("stalled", [1, 2], ids=["before", "after"])
+def test_while_the_file_system_stalls_the_lease_is_renewed_and_the_item_gets_its_mark(anywhere, stalled):
+    call = start_stalled(anywhere, stalled, 1.5 * SHORT_TTL)
+    assert (call.wait(30), call.out, call.err) == (0, "a\n", "") and states(anywhere, "a", "--changed") == ["done"]
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("stalled, output", [(1, ""), (2, "a\n")], ids=["before", "after"])
+def test_if_the_hold_is_lost_while_the_file_system_stalls_no_command_starts_and_no_mark_is_set(on_redis, client, stalled, output):
+    call = start_stalled(on_redis, stalled, SHORT_TTL)
+    assert client.delete("klock:n:a") == 1
+    assert (call.wait(30), call.out) == (123, output) and "the lease was lost" in call.err
+    assert states(on_redis, "a", "--changed") == ["pending"]
+
+
+@pytest.mark.deep
+def test_an_item_that_is_forced_while_the_file_system_stalls_ends_with_its_lease_and_does_not_start(on_redis):
+    call = start_stalled(on_redis, 1, 3 * SHORT_TTL)
+    assert on_redis.run("force-release", "--yes", "n:a", timeout=20).status == 0 and call.status is None
+    assert (call.wait(30), call.out) == (123, "") and "forced the release; the command was not started" in call.err
 
 
 @pytest.mark.deep

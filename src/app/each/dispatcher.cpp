@@ -147,6 +147,7 @@ class Dispatcher {
     if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
         (!first_changed_ || is_earlier_item(item, first_changed_->first)))
       first_changed_ = {item, result.end};
+    if (result.end == ItemEnd::rewritten) rewritten_.push_back(item);
   }
 
   void on_error(const Error& error) {
@@ -179,6 +180,12 @@ class Dispatcher {
   void tell_of_left_items(std::size_t left) const {
     std::vector<std::string> causes;
     std::string hint = "--dry-run shows which";
+    if (!rewritten_.empty()) {
+      const std::size_t others = rewritten_.size() - 1;
+      causes.push_back(quoted_item(rewritten_.front()) + " has changed during its command" +
+                       (others == 0 ? "" : ", like " + std::to_string(others) + " more"));
+      hint = "such a file gets no mark, so the next call runs its command again";
+    }
     if (first_changed_) {
       const auto& [item, end] = *first_changed_;
       causes.push_back(quoted_item(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
@@ -202,8 +209,10 @@ class Dispatcher {
     if (error_) return {context_.fail(batch_.request.name, *error_)};
     const ItemCounts counts = schedule_.counts();
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
-    const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose();
-    if ((counts.left > 0 && tells) || schedule_.has_most_failures()) tell_of_left_items(counts.left);
+    // -E 0 says that left items are no news. But work that was done and has no mark will be repeated.
+    const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
+                       schedule_.has_most_failures() || !rewritten_.empty();
+    if (counts.left > 0 && tells) tell_of_left_items(counts.left);
     return {counts.failed > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
   }
 
@@ -226,6 +235,7 @@ class Dispatcher {
   Backoff outage_pauses_ = k_outage_pauses;
   bool can_mark_ = false;
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
+  Items rewritten_;
 
   // Why the call ends early, in the order of precedence.
   int signal_ = 0;

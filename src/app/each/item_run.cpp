@@ -126,7 +126,9 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
   release_locks(run, work);
   if (work.is_marked) return ItemResult{ItemEnd::done};
   if (auto failed = report_item_failure(batch, run, work.end)) return *std::move(failed);
-  if (!work.may_mark) return end_for_file(batch, run.context(), item, *change);
+  if (!work.may_mark)
+    return change->is_regular ? ItemResult{ItemEnd::rewritten}
+                              : end_for_file(batch, run.context(), item, *change);
   // The release has said why the mark is missing. Every further item might have to be repeated too.
   const ErrorKind kind = run.context().store->capabilities().leases ? ErrorKind::unsafe : ErrorKind::system;
   return ItemResult{ItemEnd::failed, "its mark is not confirmed",

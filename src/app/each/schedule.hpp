@@ -18,8 +18,9 @@ inline constexpr std::size_t k_items_per_request = 1000;
 enum class ItemState { pending, running, paused, done };
 
 // How the turn of an item has ended. `skipped`: another call has done it. `untried`: a signal or an error
-// came before the command. `changed` and `missing` are about the file of --changed; the item is left.
-enum class ItemEnd : char { done, failed, skipped, busy, paused, untried, changed, missing };
+// came before the command. The last three are about the file of --changed, and leave the item: the file is
+// `changed` or `missing` before the command, or `rewritten` during a command that has succeeded.
+enum class ItemEnd : char { done, failed, skipped, busy, paused, untried, changed, missing, rewritten };
 
 struct ItemCounts {
   std::size_t done = 0;     // by any call

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/whole_list.hpp"
 
+#include "app/each/item_run.hpp"
 #include "output/dry_run_report.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
@@ -34,6 +35,28 @@ Status append_states(const Batch& batch, const Context& context, const Items& it
   auto next = inspection.states.begin();
   for (const bool is_marked : marked) states.push_back(is_marked ? ItemState::done : *next++);
   return {};
+}
+
+// With --changed, the mark of a file that cannot be examined is not even looked for.
+void tell_of_no_marks(const Batch& batch, const Context& context) {
+  const auto error_of = [&](std::string_view item) {
+    return batch.request.changed ? batch.file_of(item)->error : 0;
+  };
+  const auto first = std::ranges::find_if(batch.items, error_of);
+  if (first == batch.items.end())
+    return context.tell(batch.request.name, "no item has a mark to clear",
+                        "give the items, --once and --changed as in the line that did the work");
+  const int error = error_of(*first);
+  const auto count = static_cast<std::size_t>(std::ranges::count(batch.items, error, error_of));
+  const std::string files =
+      count == 1 ? "1 file is missing: " : std::to_string(count) + " files are missing, such as ";
+  context.tell(
+      batch.request.name,
+      "nothing was cleared: " +
+          (error == ENOENT ? files + quoted_item(*first)
+                           : system_failure("cannot examine " + quoted_item(*first), error).error.what),
+      "--changed finds a mark by the version of its file, so use the directory of the line that did the "
+      "work");
 }
 
 }  // namespace
@@ -73,8 +96,7 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
                                : "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +
                                      (items == 1 ? " item\n" : " items\n")));
   if (cleared > 0 || items == 0) return k_exit_ok;
-  context.tell(batch.request.name, "no item has a mark to clear",
-               "give the items, --once and --changed as in the line that did the work");
+  tell_of_no_marks(batch, context);
   return k_exit_no;
 }
 

@@ -74,6 +74,11 @@ def test_at_max_failures_the_running_items_finish_and_no_further_item_starts(any
     assert states(anywhere, "aXYc") == ["done"] + ["pending"] * 3 and story(anywhere) == ["failed", "exit 123"]
 
 
+def test_if_the_last_item_reaches_max_failures_no_items_are_called_left(on_local):
+    done = each.run(on_local, [0, 1], "--max-failures", "1", "-c", "exit $KLOCK_ITEM")
+    assert (done.status, done.err.count("\n")) == (123, 1) and "'1' has failed: exit 1" in done.err
+
+
 def test_below_max_failures_a_call_goes_on_and_does_not_mention_the_option(on_local):
     done = each.run(on_local, [1, 0], "--max-failures", "2", "-c", "exit $KLOCK_ITEM")
     assert (done.status, done.err.count("\n")) == (123, 1) and states(on_local, [1, 0]) == ["pending", "done"]

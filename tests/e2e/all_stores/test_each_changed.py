@@ -91,6 +91,16 @@ def test_a_file_that_changes_during_its_load_gets_no_mark_but_one_that_goes_is_d
 
 
 @three_kinds
+def test_with_status_0_for_left_items_only_files_that_change_during_their_load_are_reported(anywhere):
+    for name in "abc":
+        send(anywhere, name)
+    done = each.run(anywhere, "xabc", "--changed", "-n", "-E0", "-c", "test $KLOCK_ITEM = a || echo more >>$KLOCK_ITEM")
+    assert (done.status, done.err.count("\n")) == (0, 1) and "3 items are left: 'b' has changed during its command, like 1 more" in done.err
+    done = each.run(anywhere, "xbc", "--changed", "-n", "-E0", "-c", "echo $KLOCK_ITEM; echo more >>c")
+    assert (done.status, done.out, done.err) == (0, "b\n", "")
+
+
+@three_kinds
 def test_a_missing_file_is_left_without_a_wait_and_anything_but_a_file_fails(anywhere):
     send(anywhere, "a")
     os.mkfifo(pathlib.Path(anywhere.directory, "fifo"))
@@ -195,6 +205,15 @@ def test_clear_gives_1_if_a_list_had_no_mark_of_this_version(anywhere):
     done = each.run(anywhere, "a", "--clear", "--json")
     assert (done.status, json.loads(done.out)) == (1, {"cleared": 0, "items": 1}) and "--once and --changed" in done.err
     assert each.run(anywhere, "xa", "--clear", "--changed").out == "cleared 1 of 2 items\n" and load(anywhere, "a") == "a"
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("items, told", [(["x", "y"], "2 files are missing, such as 'x'"), (["a", "x"], "1 file is missing: 'x'"),
+                                         (["a/x"], "cannot examine 'a/x': Not a directory"), (["a"], "no item has a mark")])
+def test_if_clear_finds_no_version_of_a_file_it_says_why(on_local, items, told):
+    send(on_local, "a")
+    done = each.run(on_local, items, "--clear", "--changed")
+    assert (done.status, done.err.count("\n")) == (1, 1) and told in done.err and ("no item" in done.err) == (items == ["a"])
 
 
 @three_kinds

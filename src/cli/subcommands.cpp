@@ -232,11 +232,12 @@ constexpr std::string_view k_pause_notes =
     R"(During a pause, a new run of the job gives up as if its lock were busy. A run
 that is under way goes on; force-release stops it. A NAME with *, ? or [ is a
 pattern for the jobs that 'klock jobs' shows. A pattern never shortens or ends
-a pause that was made by name.
+a pause that was made by name. A pattern without a * also stands for its
+literal name, so it succeeds even if it matches no job.
 
 Exit status:
   0         done
-  1         a pattern matches no job; resume: the job was not paused
+  1         a pattern with a * matches no job; resume: the job was not paused
   64        wrong usage
   69        store unreachable
   75        pause -w: a job still runs; the pauses stay

@@ -28,6 +28,7 @@ struct Selection {
   std::string argument;
   bool is_pattern;
   std::vector<SelectedJob> jobs;
+  bool has_no_match = false;  // the records are known, and the pattern has only its literal name
 };
 
 class PauseChange {
@@ -46,7 +47,7 @@ class PauseChange {
     for (const Selection& selection : selections) {
       subject_ = selection.argument;
       if (selection.jobs.empty())
-        refuse("no recorded job matches", "'" + context_.command("jobs") + "' lists the jobs");
+        refuse("no recorded job matches", hint_to_list_jobs());
       else
         KLOCK_CHECK(resumes() ? resume(selection) : pause(selection));
     }
@@ -63,6 +64,8 @@ class PauseChange {
   bool is_done(const NamedJob& job) const {
     return std::ranges::count(done_, job.lock.key, &LockName::key) > 0;
   }
+
+  std::string hint_to_list_jobs() const { return "'" + context_.command("jobs") + "' lists the jobs"; }
 
   void refuse(const std::string& what, const std::string& hint) {
     context_.tell(subject_, what, hint);
@@ -96,6 +99,7 @@ class PauseChange {
       selection.jobs.push_back({{job.lock}, true});
     }
     if (!selection.is_pattern) KLOCK_CHECK(named);
+    selection.has_no_match = jobs && !selection.is_pattern;
     return selection;
   }
 
@@ -125,11 +129,13 @@ class PauseChange {
     return {};
   }
 
-  // What a pause leaves as it is.
-  std::string limits_of_pause(const NamedJob& job) const {
+  // What the pause of a single name leaves as it is.
+  std::string limits_of_pause(const Selection& selection) const {
+    const NamedJob& job = selection.jobs.front();
     const auto state = context_.store->inspect(job.lock, context_.deadline(), {});
     if (state && state->occupancy == Occupancy::held)
       return "its holder goes on, unless you use '" + context_.command("force-release") + "'";
+    if (selection.has_no_match) return hint_to_list_jobs();
     return job.has_run ? "" : "no run of this name is recorded";
   }
 
@@ -141,10 +147,12 @@ class PauseChange {
       add_done(job);
     }
     const bool is_per_user = is_default_store(context_);
-    if (is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
+    const std::string what =
+        selection.has_no_match ? "no recorded job matches, so only this exact name is paused" : "paused";
+    if (selection.has_no_match || is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
       context_.tell(subject_,
-                    "paused until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
-                    selection.is_pattern ? "" : limits_of_pause(selection.jobs.front()));
+                    what + " until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
+                    selection.is_pattern ? "" : limits_of_pause(selection));
     return {};
   }
 

@@ -71,6 +71,18 @@ def test_a_name_with_brackets_is_only_literal_if_it_has_run_has_a_key_or_matches
     assert list(pauses(store)) == ["a[1]", "b[1]", "c[1]"] and store.run("pause", "no such?", "--for", "1h").status == 64
 
 
+def test_a_pattern_without_a_star_that_matches_no_job_succeeds_and_says_so_in_one_line(store):
+    shells.run(store, "klock run backup:db1 true; klock run 'ran[1]' true")
+    for _ in range(2):
+        done = store.run("pause", "bakup:db[12]", "--for", "1h", "-w", "30m")
+        assert (done.status, done.out, done.err.count("\n")) == (0, "", 1) and "bakup:db[12]: no recorded job matches" in done.err
+    assert list(pauses(store)) == ["bakup:db[12]"]
+    for line in "pause backup:db[12] ran[1] plain --for 1h", "resume bakup:db[12]":
+        done = store.run(*line.split())
+        assert (done.status, done.err) == (0, "")
+    assert "a pattern with a * matches no job" in store.run("pause", "--help").out
+
+
 def test_a_user_who_may_not_read_jobs_pauses_the_literal_name(on_redis, make_klock, redis, client):
     client.execute_command("ACL", "SETUSER", "u", "on", ">pw", *KEYS, *rights("lock"))
     user = make_klock(f"redis://u:pw@127.0.0.1:{redis.port}")

@@ -96,9 +96,18 @@ def test_a_service_that_cuts_idle_connections(on_postgres, postgres):
 def test_a_hold_ends_with_its_lease_although_its_connection_stays(on_postgres, postgres):
     holder = on_postgres.hold("n", *SHORT_LEASE)
     command = holder.command
-    holder.send(signal.SIGSTOP)
+
+    def freeze_if_connected():
+        """On a busy machine a renewal may time out, and the holder then has no connection until its next try."""
+        holder.send(signal.SIGSTOP)
+        is_connected = postgres.sessions() > 0
+        if not is_connected:
+            holder.send(signal.SIGCONT)
+        return is_connected
+
+    wait_until(freeze_if_connected, what="the holder is frozen with its connection")
     assert on_postgres.run("run", "n", "true").status == 0
-    assert not alive(command) and postgres.sessions() > 0
+    assert not alive(command) and postgres.sessions() > 0, (holder.status, holder.err, postgres.log())
     assert events(on_postgres).count("expired") == 1
 
 

@@ -116,7 +116,7 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
     return end_for_file(batch, run.context(), item, *change);
   }
   // If the command cannot be stopped, the call has warned of that for all items.
-  KLOCK_TRY(work, before.stop_request || !before.lost.empty() ? Work{before} : supervise_work(run, false));
+  KLOCK_TRY(work, before.has_stop_request_or_loss() ? Work{before} : supervise_work(run, false));
   // A command that ends gracefully after a signal may have done only a part of its item.
   if (work.is_signalled && work.end.stopped == StopCause::none) work.end.stopped = StopCause::forced;
   // A command may move or delete the file that it has loaded.

@@ -33,7 +33,7 @@ constexpr std::size_t k_most_untold = 100;
 }  // namespace
 
 void JobOutcome::record_stop_request(const std::string& name, StopRequest request) {
-  if (stop_request || !lost.empty()) return;
+  if (has_stop_request_or_loss()) return;
   stop_request = std::move(request);
   lock = name;
 }
@@ -41,7 +41,7 @@ void JobOutcome::record_stop_request(const std::string& name, StopRequest reques
 std::string JobOutcome::record_loss(HeldLock& held, const Lost& loss) {
   held.lost = true;
   std::string why = loss.why + (loss.now ? " (" + describe_holder(*loss.now) + ")" : "");
-  if (stop_request || !lost.empty()) return why;
+  if (has_stop_request_or_loss()) return why;
   lost = why;
   lock = held.name;
   stop_request = loss.removed;

@@ -23,6 +23,7 @@ namespace klock {
 
 // How the time under the locks ended.
 struct JobOutcome {
+  bool has_stop_request_or_loss() const { return stop_request || !lost.empty(); }
   // Records a stop request for the lock `name`, unless a stop request or a loss has been recorded already.
   void record_stop_request(const std::string& name, StopRequest request);
   // Marks `held` as lost. Records the loss under the same condition, and returns its description.

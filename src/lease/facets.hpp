@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
-// history, the jobs, the checks of `klock doctor`, and the reuse of connections. LockStore hands them out.
-// Every call returns by its deadline.
+// history, the jobs, the reports of batches, the checks of `klock doctor`, and the reuse of connections.
+// LockStore hands them out. Every call returns by its deadline.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -18,7 +18,9 @@
 
 namespace klock {
 
+struct ReportName;
 struct StoredJobs;
+struct StoredReport;
 
 struct MarkerName {
   LockName lock;
@@ -109,6 +111,27 @@ class JobStore {
   virtual Result<bool> resume(const LockName& lock, Instant deadline) = 0;
 };
 
+// The reports of batches (jobs/batch_report.hpp), as texts that the store does not interpret. A report may be
+// lost at any time. Precondition: each name has a report_life(). Errors: unreachable, not_ready, refused,
+// no_room, system.
+class ReportStore {
+ public:
+  // Makes the text of a report, given the time by the store's clock.
+  using TextAt = std::function<std::string(std::int64_t now_ms)>;
+
+  virtual ~ReportStore() = default;
+
+  // One element for each of `names`, cut after k_largest_report bytes. A server gets one request for all. A
+  // report that this user may not read does not hide the others.
+  virtual Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names,
+                                                         Instant deadline, Interrupt interrupt) = 0;
+  // Replaces an earlier report of that name.
+  virtual Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
+                              Interrupt interrupt) = 0;
+  // Removes those of `names` that exist. After an error, some may be gone.
+  virtual Status remove_reports(const std::vector<ReportName>& names, Instant deadline) = 0;
+};
+
 class Diagnostics {
  public:
   virtual ~Diagnostics() = default;
@@ -147,6 +170,7 @@ struct Facets {
   NewestStore* newest = nullptr;
   JobStore* jobs = nullptr;  // every store with a URL has it
   Connections* connections = nullptr;
+  ReportStore* reports = nullptr;  // every store with shared locks and a URL has it
 };
 
 }  // namespace klock

@@ -29,6 +29,7 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
   JobStatus job{.name = {},
                 .now_ms = now_ms,
                 .expect = record.expect,
+                .first_start_ms = record.first_start_ms,
                 .last_success_ms = record.last_success_ms,
                 .pause = std::move(pause),
                 .runs = record.ended};
@@ -45,6 +46,8 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
   std::ranges::sort(job.runs, std::ranges::greater(), &JobRun::place);
   if (job.runs.size() > k_runs_of_job) job.runs.resize(k_runs_of_job);
   job.has_failed = !job.runs.empty() && record.success_place < job.runs.front().place;
+  job.ends_with_success =
+      !job.has_failed && record.open.empty() && record.last_success_ms >= record.changed_ms;
   job.state = state_of_job(job, record);
   return job;
 }

@@ -2,7 +2,10 @@
 // What `klock jobs` shows of a job: its record, judged beside the present state of its locks. Pure.
 #pragma once
 
+#include "lease/jobs/batch_status.hpp"
 #include "lease/jobs/job_record.hpp"
+
+#include <set>
 
 namespace klock {
 
@@ -15,13 +18,19 @@ struct JobStatus {
   JobState state = JobState::ok;
   std::int64_t now_ms = 0;  // by the store's clock, like the other times
   std::optional<Milliseconds> expect = {};
-  std::optional<std::int64_t> last_success_ms = {};
+  std::optional<std::int64_t> first_start_ms = {}, last_success_ms = {};
+  bool ends_with_success = false;  // no run has started or ended since the last success
   std::optional<Pause> pause = {};
   std::vector<JobRun> runs = {};       // the last results, the newest first
   std::optional<JobRun> current = {};  // the oldest run that is under way
   bool has_failed = false;             // the last result is a failure, and no skip by --unless has followed
   LockName lock = {};                  // its name is that of the record, and its pause is that of the job
   bool is_pool = false;
+  std::vector<Holder> holders = {};       // of `lock`
+  std::optional<BatchStatus> batch = {};  // only app/reports sets it
+
+  // Whether `jobs --failed` shows the job.
+  bool has_failure() const { return has_failed || (batch && batch->is_under_way && batch->failed > 0); }
 };
 
 // `dead` has the ids of the open runs whose holds have ended. Those runs have failed.

@@ -13,6 +13,7 @@
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/job_file.hpp"
 #include "store/local/history/markers.hpp"
+#include "store/local/history/report_files.hpp"
 #include "store/local/history/statistics_file.hpp"
 #include "store/local/lockfile/newest_file.hpp"
 #include "store/local/session/local_acquisition.hpp"
@@ -53,6 +54,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
         events_(directory),
         statistics_(directory),
         jobs_(directory, prefix),
+        reports_(directory),
         prefix_(std::move(prefix)) {}
 
   std::string describe() const override { return "local:" + directory_->path(); }
@@ -73,7 +75,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
                                             std::span<const Holder> holders) override {
     return evict_local(*directory_, request, holders);
   }
-  Facets facets() override { return {this, this, this, this, this}; }
+  Facets facets() override { return {this, this, this, this, this, nullptr, &reports_}; }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
@@ -176,6 +178,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const EventFile events_;
   const StatisticsFile statistics_;
   const JobFile jobs_;
+  ReportFiles reports_;
   const std::string prefix_;
   std::function<void(const std::string&, const Error&)> tell_lost_result_;
 };

@@ -26,7 +26,14 @@ bool has_expired_hold(const rules::Record& record) {
   return std::ranges::count(rules::sweep(record).events, EventKind::expired, &Event::kind) > 0;
 }
 
-class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnostics, JobStore, Connections {
+class Store final : public LockStore,
+                    MarkerStore,
+                    NewestStore,
+                    History,
+                    Diagnostics,
+                    JobStore,
+                    ReportStore,
+                    Connections {
  public:
   Store(const PostgresUrl& url, const std::string& prefix, const std::function<void(const Error&)>& warn)
       : LockStore(k_capabilities),
@@ -66,7 +73,8 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
             .diagnostics = this,
             .newest = this,
             .jobs = this,
-            .connections = this};
+            .connections = this,
+            .reports = this};
   }
 
   bool is_kept() const override { return connection_->is_kept(); }
@@ -94,7 +102,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
     return done(delete_marker(database(), lock.key, key, {deadline}));
   }
   Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override {
-    return done(delete_markers(database(), markers, {deadline}));
+    return done(delete_markers(database(), markers, Commit::durable, {deadline}));
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override {
@@ -127,6 +135,17 @@ class Store final : public LockStore, MarkerStore, NewestStore, History, Diagnos
   }
   Result<bool> resume(const LockName& lock, Instant deadline) override {
     return clear_marker(lock, k_pause_key, deadline);
+  }
+  Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,
+                                                 Interrupt interrupt) override {
+    return done(read_report_rows(database(), names, {deadline, interrupt}));
+  }
+  Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
+                      Interrupt interrupt) override {
+    return done(write_report_row(database(), name, text_at, {deadline, interrupt}));
+  }
+  Status remove_reports(const std::vector<ReportName>& names, Instant deadline) override {
+    return done(delete_report_rows(database(), names, {deadline}));
   }
 
  private:

@@ -26,7 +26,14 @@ namespace {
 
 constexpr std::size_t k_batch = 1000;  // list() reads this many locks in one batch
 
-class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore, Connections {
+class Store final : public LockStore,
+                    MarkerStore,
+                    History,
+                    Diagnostics,
+                    NewestStore,
+                    JobStore,
+                    ReportStore,
+                    Connections {
  public:
   Store(Topology topology, const std::string& prefix, Scripting scripting)
       : LockStore({.may_hide_locks = true, .group_life = k_least_group_life}),
@@ -52,7 +59,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {this, this, this, this, this, this}; }
+  Facets facets() override { return {this, this, this, this, this, this, this}; }
 
   bool is_kept() const override { return idle_.keeps(); }
   void set_kept(bool is_kept) override { idle_ = is_kept ? IdleConnections::make() : IdleConnections(); }
@@ -80,6 +87,15 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override;
   Result<bool> resume(const LockName& lock, Instant deadline) override {
     return clear_marker(lock, k_pause_key, deadline);
+  }
+  Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,
+                                                 Interrupt interrupt) override {
+    return plain(new_reader().read_reports(names, deadline, interrupt));
+  }
+  Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
+                      Interrupt interrupt) override;
+  Status remove_reports(const std::vector<ReportName>& names, Instant deadline) override {
+    return clear_markers(as_markers(names), deadline);
   }
 
  private:
@@ -218,6 +234,17 @@ Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time,
   KLOCK_CHECK(plain(
       Client(topology_, key, {}, RoleCheck{})
           .command({"SET", key, marker_json(who, wall_ms() + ms), "PX", std::to_string(ms)}, deadline, {})));
+  return {};
+}
+
+Status Store::write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
+                           Interrupt interrupt) {
+  const std::string key = LockKeys(name.batch.key, prefix_).once_key(name.as_marker().key);
+  Client client(topology_, key, {}, RoleCheck{}, idle_);
+  KLOCK_TRY(time, plain(client.command({"TIME"}, deadline, interrupt)));
+  const std::string life = std::to_string(report_life(name.place)->count());
+  KLOCK_CHECK(
+      plain(client.command({"SET", key, text_at(milliseconds_of(time)), "PX", life}, deadline, interrupt)));
   return {};
 }
 

@@ -4,7 +4,6 @@
 #include "lease/jobs/job_record.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "util/files/file_limit.hpp"
-#include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/text/split.hpp"
 
@@ -21,7 +20,6 @@ namespace {
 constexpr std::string_view k_job_word = "job\t";
 constexpr off_t k_tidy_step = off_t{256} << 10;
 constexpr std::size_t k_largest_job_file = std::size_t{256} << 20;
-constexpr Duration k_job_file_patience = Milliseconds(200);
 constexpr char k_unknown_job[] = "(unknown)";
 
 // A damaged file stays in use, unless it has a second name and so could be any file.
@@ -30,16 +28,6 @@ bool is_job_file(const Fd& file, off_t /*size*/) {
   if (fstat(file.get(), &info) == 0 && info.st_nlink <= 1) return true;
   std::string start(k_job_word.size(), '\0');
   return pread(file.get(), start.data(), start.size(), 1) > 0 && start == k_job_word;
-}
-
-// Whoever has the lock may be frozen.
-bool lock_job_file(const Fd& file, int kind) {
-  const Instant limit = BootClock::now() + k_job_file_patience;
-  while (flock(file.get(), kind | LOCK_NB) != 0) {
-    if (errno != EWOULDBLOCK || BootClock::now() >= limit) return false;
-    sleep_until(BootClock::now() + Milliseconds(1), {});
-  }
-  return true;
 }
 
 std::string with_job_names(const std::string& prefix, const std::string& name, const std::string& lines) {
@@ -78,7 +66,7 @@ Status JobFile::append(const std::string& name, const std::string& lines) const 
   constexpr off_t k_page = 4096;
   const bool needs_page = opened.size == 0 || opened.size % k_page + std::ssize(text) > k_page;
   if (needs_page && !has_room(opened.file)) return file_.write_failure(ENOSPC);
-  lock_job_file(opened.file, LOCK_SH);
+  lock_state_file(opened.file, LOCK_SH);
   const NoFileLimitSignal quiet;
   const ssize_t put = write(opened.file.get(), text.data(), text.size());
   if (put != std::ssize(text)) return file_.write_failure(put < 0 ? errno : ENOSPC);
@@ -91,7 +79,7 @@ Status JobFile::append(const std::string& name, const std::string& lines) const 
 Result<StoredJobs> JobFile::read(const std::string& name) const {
   const Fd file(open(file_.path().c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK));
   if (!file && errno != ENOENT) return path_failure("cannot read the job records", file_.path(), errno);
-  if (file) lock_job_file(file, LOCK_SH);
+  if (file) lock_state_file(file, LOCK_SH);
   JobsInFile found = read_job_file(file);
   StoredJobs jobs = std::move(found.by_prefix[prefix_]);
   jobs.now_ms = wall_ms();
@@ -110,7 +98,8 @@ Result<bool> JobFile::forget(const std::string& name) const {
 Result<bool> JobFile::rewrite_without(const std::string& name) const {
   KLOCK_TRY(opened, file_.open(0));
   const Fd& file = opened.file;
-  if (!lock_job_file(file, LOCK_EX)) return path_failure("cannot lock the job records", file_.path(), errno);
+  if (!lock_state_file(file, LOCK_EX))
+    return path_failure("cannot lock the job records", file_.path(), errno);
   JobsInFile found = read_job_file(file);
   const off_t end = lseek(file.get(), 0, SEEK_CUR);
   if (end < lseek(file.get(), 0, SEEK_END))

@@ -4,9 +4,11 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/directory/state_directory.hpp"
 #include "util/files/umask.hpp"
+#include "util/interrupt.hpp"
 #include "util/text/shell_word.hpp"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -113,6 +115,15 @@ std::optional<Finding> StateFile::examine_room() const {
                  "the file system of " + directory_ +
                      " is nearly or wholly full: results of jobs, the log and marks can be lost",
                  "make room there"};
+}
+
+bool lock_state_file(const Fd& file, int kind) {
+  const Instant limit = BootClock::now() + std::chrono::milliseconds(200);
+  while (flock(file.get(), kind | LOCK_NB) != 0) {
+    if (errno != EWOULDBLOCK || BootClock::now() >= limit) return false;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
+  }
+  return true;
 }
 
 bool has_room(const Fd& file) {

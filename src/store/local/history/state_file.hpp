@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Opens a file that all runs of the local store write to: the log, or the statistics.
+// Opens a file that all runs of the local store write to, such as the log or the statistics.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -57,6 +57,10 @@ class StateFile {
   const char* subject_;
   IsOurs is_ours_;
 };
+
+// Calls flock(2) with `kind`. Gives up after 200 ms, as whoever has the lock may be frozen. On false, errno
+// has the reason.
+bool lock_state_file(const Fd& file, int kind);
 
 // Whether at least an eighth of the file system, or at least 16 MiB, is free; also true if that is unknown.
 // Log and statistics leave that much for lock files, which may be on the same file system.

@@ -2,6 +2,7 @@
 #include "store/postgres/sql/jobs.hpp"
 
 #include "lease/jobs/job_record.hpp"
+#include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
 
@@ -74,16 +75,10 @@ Result<bool> delete_job_row(Database& database, const std::string& prefix, const
 
 Status write_pause(Database& database, const std::string& lock_key, const ProcessInfo& who, Duration time,
                    Limits limits) {
-  KLOCK_TRY(snapshot, database.read({"SELECT FROM klock.marks WHERE false"}, limits));
-  const rules::StoredMarker pause{k_pause_key, who, snapshot.now,
-                                  snapshot.now + std::chrono::ceil<Time>(time)};
-  const Statement put{
-      "INSERT INTO klock.marks VALUES ($1, $2, $3::bigint, $4) ON CONFLICT (lock, key) DO UPDATE SET "
-      "(expires_us, data) = (excluded.expires_us, excluded.data)",
-      {stored_key(lock_key), stored_key(k_pause_key), std::to_string(pause.expires.count()),
-       rules::marker_text(pause)}};
-  KLOCK_CHECK(database.write(put, Commit::durable, limits));
-  return {};
+  KLOCK_TRY(now, read_time(database, limits));
+  const rules::StoredMarker pause{k_pause_key, who, now, now + std::chrono::ceil<Time>(time)};
+  return put_marker_row(database, {{{}, lock_key}, k_pause_key}, pause.expires, rules::marker_text(pause),
+                        Commit::durable, limits);
 }
 
 // A record that becomes empty expires, and the upkeep of markers deletes it. Rows that a run has locked are

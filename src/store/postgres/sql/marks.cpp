@@ -4,6 +4,8 @@
 #include "store/postgres/sql/schema.hpp"
 #include "util/text/percent.hpp"
 
+#include <algorithm>
+
 namespace klock::postgres {
 namespace {
 
@@ -62,12 +64,56 @@ Result<bool> delete_marker(Database& database, const std::string& lock_key, cons
   return true;
 }
 
-Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits) {
+Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,
+                      Limits limits) {
   Values values;
   const std::string sql = "DELETE FROM klock.marks WHERE ctid = ANY (ARRAY(SELECT " +
                           of_asked_marker("ctid") + " FROM " + asked_markers(values, markers) + "))";
-  KLOCK_CHECK(database.write(values.in(sql), Commit::durable, limits));
+  KLOCK_CHECK(database.write(values.in(sql), commit, limits));
   return {};
+}
+
+Result<std::vector<StoredReport>> read_report_rows(Database& database, const std::vector<ReportName>& names,
+                                                   Limits limits) {
+  Values values;
+  const std::string sql = "SELECT place, " +
+                          of_asked_marker("left(data, " + std::to_string(k_largest_report) + ")") + " FROM " +
+                          asked_markers(values, as_markers(names)) + " WHERE " +
+                          of_asked_marker("expires_us") + " > " + now_us_subquery();
+  KLOCK_TRY(found, database.read(values.in(sql), limits, Answer::large));
+  std::vector<StoredReport> reports(names.size(), {{}, std::chrono::floor<Milliseconds>(found.now).count()});
+  for (Row& row : found.rows)
+    reports.at(static_cast<std::size_t>(number_at(row, 0) - 1)).text = std::move(row.at(1));
+  return reports;
+}
+
+Status write_report_row(Database& database, const ReportName& name, const ReportStore::TextAt& text_at,
+                        Limits limits) {
+  KLOCK_TRY(now, read_time(database, limits));
+  return put_marker_row(database, name.as_marker(), now + *report_life(name.place),
+                        text_at(std::chrono::floor<Milliseconds>(now).count()), Commit::lazy, limits);
+}
+
+Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits) {
+  // A write would create a schema that is missing.
+  KLOCK_TRY(marked, find_markers(database, as_markers(names), limits));
+  if (std::ranges::count(marked, true) == 0) return {};
+  return delete_markers(database, as_markers(names), Commit::lazy, limits);
+}
+
+Status put_marker_row(Database& database, const MarkerName& name, Time expires, std::string data,
+                      Commit commit, Limits limits) {
+  const Statement put{
+      "INSERT INTO klock.marks VALUES ($1, $2, $3::bigint, $4) ON CONFLICT (lock, key) DO UPDATE SET "
+      "(expires_us, data) = (excluded.expires_us, excluded.data)",
+      {stored_key(name.lock.key), stored_key(name.key), std::to_string(expires.count()), std::move(data)}};
+  KLOCK_CHECK(database.write(put, commit, limits));
+  return {};
+}
+
+Result<Time> read_time(Database& database, Limits limits) {
+  KLOCK_TRY(snapshot, database.read({"SELECT FROM klock.marks WHERE false"}, limits));
+  return snapshot.now;
 }
 
 Result<std::string> raise_newest_text(Database& database, const std::string& lock_key,

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
-// What outlives the holds of a lock, and needs no rule: finding and removing markers of --once, and the
-// newest request of --latest. See MarkerStore and NewestStore for the contracts.
+// What outlives the holds of a lock, and needs no rule: finding and removing markers of --once, the reports
+// of batches, and the newest request of --latest. See MarkerStore, ReportStore and NewestStore for the
+// contracts.
 #pragma once
 
-#include "lease/facets.hpp"
+#include "lease/jobs/batch_report.hpp"
 #include "store/postgres/sql/database.hpp"
 
 namespace klock::postgres {
@@ -13,7 +14,20 @@ Result<std::vector<bool>> find_markers(Database& database, const std::vector<Mar
 
 Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
                            Limits limits);
-Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits);
+Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,
+                      Limits limits);
+
+Result<std::vector<StoredReport>> read_report_rows(Database& database, const std::vector<ReportName>& names,
+                                                   Limits limits);
+Status write_report_row(Database& database, const ReportName& name, const ReportStore::TextAt& text_at,
+                        Limits limits);
+Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits);
+
+// Replaces the row of `name`. Precondition: that of Database::write().
+Status put_marker_row(Database& database, const MarkerName& name, Time expires, std::string data,
+                      Commit commit, Limits limits);
+// Returns the server's time. This is the least read that Database::write() needs.
+Result<Time> read_time(Database& database, Limits limits);
 
 Result<std::string> raise_newest_text(Database& database, const std::string& lock_key,
                                       const std::string& text, Limits limits);

@@ -422,6 +422,38 @@ Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
   return replies;
 }
 
+Io<std::vector<StoredReport>> LockReader::read_reports(const std::vector<ReportName>& names, Instant deadline,
+                                                       Interrupt interrupt) {
+  std::vector<StoredReport> reports(names.size());
+  const std::string last_byte = std::to_string(k_largest_report - 1);
+  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) -> Io<void> {
+    const auto key_of = [&](const Reading* one) {
+      return one->keys.once_key(names[one->position].as_marker().key);
+    };
+    Pipeline out;
+    for (const Reading* reading : batch) out.add({"GETRANGE", key_of(reading), "0", last_byte});
+    out.add({"TIME"});
+    KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
+    for (std::size_t i = 0; i < batch.size(); ++i) {
+      Reply& answer = answers[i];
+      if (answer.is_error() && (forbids(answer.text) || answer.text.starts_with("WRONGTYPE"))) answer = {};
+      // A single command follows an ASK, and turns any other error into a fault.
+      if (answer.is_error()) {
+        const std::string key = key_of(batch[i]);
+        KLOCK_TRY(there,
+                  Client(topology_, key).command({"GETRANGE", key, "0", last_byte}, deadline, interrupt));
+        answer = std::move(there);
+      }
+      reports[batch[i]->position] = {std::move(answer.text), milliseconds_of(answers.back())};
+    }
+    return {};
+  };
+  std::vector<LockName> locks;
+  for (const ReportName& name : names) locks.push_back(name.batch);
+  KLOCK_CHECK(read_locks(locks, QueueDetail::brief, read_batch, deadline, interrupt));
+  return reports;
+}
+
 Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
                                                 Interrupt interrupt, QueueDetail detail) {
   const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
-// Reads the state of many locks at once: their holders, waiters and markers.
+// Reads the state of many locks at once: their holders, waiters, markers and reports.
 #pragma once
 
+#include "lease/jobs/batch_report.hpp"
 #include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
 
@@ -34,6 +35,10 @@ class LockReader {
   // becomes a fault. The command must be safe to repeat.
   Io<std::vector<Reply>> send_for_markers(std::string_view command, const std::vector<MarkerName>& markers,
                                           Instant deadline, Interrupt interrupt);
+
+  // See ReportStore::read_reports().
+  Io<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,
+                                             Interrupt interrupt);
 
  private:
   struct Reading;

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: MIT
+// The report that a call of `klock each` stores about itself. This is a stored format, which "Reports of
+// batches" in klock-protocol(7) defines. All functions are pure.
+#pragma once
+
+#include "lease/facets.hpp"
+
+namespace klock {
+
+inline constexpr std::size_t k_largest_report = std::size_t{100} << 10;  // bytes
+inline constexpr std::size_t k_most_failures = 100;                      // in a report, and on display
+
+// A last report has one of two places, according to whether it has failures. So a single write keeps both the
+// newest report and the newest with failures, however the calls race.
+inline constexpr char k_report_with_failures[] = "failed";
+inline constexpr char k_report_without_failures[] = "other";
+
+struct ReportName {
+  LockName batch;
+  std::string place;  // one of those two; for a running report, the id of the call's hold
+
+  // On a server a report is a marker, under a key that --once refuses.
+  MarkerName as_marker() const { return {batch, " report " + place}; }
+};
+
+std::vector<MarkerName> as_markers(const std::vector<ReportName>& names);
+
+// How long a report in `place` is kept after its last write. nullopt: no report can have that place.
+std::optional<Milliseconds> report_life(std::string_view place);
+
+struct StoredReport {
+  std::string text;         // "": there is none
+  std::int64_t now_ms = 0;  // by the clock of the report's server
+};
+
+// When a batch will probably end.
+struct Estimate {
+  std::int64_t end_ms = 0;
+  std::int64_t until_ms = 0;  // the estimate lapses then, unless a further mark has appeared
+
+  bool operator==(const Estimate&) const = default;
+  // The time to go, which is at least a second. nullopt once the estimate has lapsed.
+  std::optional<Milliseconds> remaining_at(std::int64_t now_ms) const;
+};
+
+struct ItemFailure {
+  std::string item, cause;  // may be cut
+  std::string lock;         // the name of the item's lock, which begins with that of the batch and a colon
+  std::string key;          // of the item's mark, which begins with the round
+  std::string host;
+  std::int64_t time_ms = 0;
+
+  bool operator==(const ItemFailure&) const = default;
+};
+
+// All texts of a stored report are untrusted, and its times are by the store's clock.
+struct BatchReport {
+  std::string id;  // of the call's hold
+  std::string user, host;
+  std::string round;
+  std::int64_t start_ms = 0, time_ms = 0;  // of the call's hold, and of the write
+  std::size_t items = 0, done = 0, done_here = 0;
+  std::size_t failed_here = 0;
+  std::size_t failed = 0;  // the part of `failed_here` that is not known to be done since
+  bool only_left = false;  // the call has ended with status 75
+  std::optional<Estimate> estimate = {};
+  std::vector<ItemFailure> failures = {};  // the last k_most_failures of `failed`, the oldest first
+
+  bool operator==(const BatchReport&) const = default;
+  std::size_t dropped() const { return failed - failures.size(); }
+};
+
+// Printable ASCII and newlines, at most k_largest_report bytes. `offset_ms` is added to each time.
+std::string report_text(const BatchReport& report, const LockName& batch, std::int64_t offset_ms);
+// nullopt if the text is empty or damaged.
+std::optional<BatchReport> parse_report(std::string_view text, const LockName& batch);
+
+}  // namespace klock

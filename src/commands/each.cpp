@@ -4,6 +4,8 @@
 #include "app/each/line_warnings.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
+#include "app/jobs/job_writer.hpp"
+#include "app/reports/reporter.hpp"
 #include "app/run/run.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
@@ -26,8 +28,38 @@ void plan_call(Plan& plan) {
   plan.job.stop_signal = SIGTERM;
 }
 
+// A call that has joined its caller's hold is seen as that hold.
+BatchReport report_of_call(const Run& run) {
+  const Claim& claim = run.plan.claims.front();
+  const Lease& lease = run.locks->lease();
+  return {.id = lease.joined ? lease.joined_id : claim.token.id(),
+          .user = claim.who.user,
+          .host = claim.who.host,
+          .round = {},
+          .start_ms = boot_ms(lease.acquired_at)};
+}
+
+// Whoever waits for the name should find the last report, so that is stored before the release if possible.
+// But nobody renews the lease meanwhile, and the release itself may show that the call has failed.
+void end_call(Run& run, Work& work, Reporter& reporter, std::optional<BatchReport> last) {
+  if (last) {
+    last->estimate.reset();
+    last->only_left = !work.has_result;
+  }
+  const bool may_be_away = run.locks->first().lost || work.is_signalled;
+  const Duration time =
+      std::min(run.settings.store_timeout.value, may_be_away ? JobWriter::k_brief : Duration::max());
+  const bool is_early =
+      result_of(work.end) != RunResult::succeeded && run.locks->deadline() - BootClock::now() > time * 3 / 2;
+  if (is_early) reporter.finish(last, BootClock::now() + time);
+  release_locks(run, work);
+  report_work(run, work);
+  if (!is_early)
+    reporter.finish(run.outcome.report.exit_status != 0 ? last : std::nullopt, BootClock::now() + time);
+}
+
 Status call_steps(Run& run, Batch& batch) {
-  KLOCK_TRY(report, map_shared<CallReport>());
+  KLOCK_TRY(state, map_shared<CallState>());
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start) return {};
   batch.output_fd = run.output.fd();
@@ -36,23 +68,23 @@ Status call_steps(Run& run, Batch& batch) {
   prctl(PR_GET_NAME, process_name.data());
   run.plan.job.function = [&] {
     prctl(PR_SET_NAME, process_name.data());
-    return dispatch_items(batch, run.context(), run.signals, *report);
+    return dispatch_items(batch, run.context(), run.signals, *state);
   };
 
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
+  const auto present_report = [&, call = report_of_call(run)] { return state->complete(call, batch); };
+  Reporter reporter(run.context(), batch.names.batch(), present_report);
   KLOCK_TRY(work, supervise_work(run));
-  work.output = report->stored_text(run.request.name);
+  work.output = state->stored_text(run.request.name);
 
   // A call that leaves items to others has no result.
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0);
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
-  release_locks(run, work);
-  report_work(run, work);
+  end_call(run, work, reporter, present_report());
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
-  if (const std::string summary = report->summary();
-      !summary.empty() && speaks_to_terminal(run.context().say))
+  if (const std::string summary = state->summary(); !summary.empty() && speaks_to_terminal(run.context().say))
     run.context().say.tell(about(run.request.name, summary, {}, {}));
   return {};
 }

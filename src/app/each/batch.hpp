@@ -14,6 +14,8 @@ struct Batch {
   // With --changed, looks at the file of each item, which blocks for as long as the file system does.
   Batch(const EachRequest& line, ItemNames item_names, Items list);
 
+  const std::string& round() const { return key_; }  // with which the key of each mark begins
+
   // Precondition of these functions: `item` is an element of `items`, and not a copy of its text.
   std::size_t position_of(std::string_view item) const;
   // The item's file as it was at the start; nullptr without --changed.

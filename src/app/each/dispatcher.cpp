@@ -19,14 +19,14 @@ constexpr int k_eager_inspections = 8;
 
 class Dispatcher {
  public:
-  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, CallReport& report)
-      : batch_(batch), context_(reopen_context(context)), signals_(signals), report_(report) {}
+  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, CallState& state)
+      : batch_(batch), context_(reopen_context(context)), signals_(signals), state_(state) {}
 
   ExitResult run() {
     follow_schedule();
     // Other calls may have done the rest while our last items ran.
     if (signal_ == 0 && !error_) {
-      schedule_.recount();
+      schedule_.recount_all();
       follow_schedule();
     }
     ProgressLine::erase(context_.say, batch_.request);
@@ -39,7 +39,7 @@ class Dispatcher {
   void follow_schedule() {
     for (;;) {
       take_signals();
-      if (schedule_.has_read_marks()) report_.set_counts(schedule_.counts());
+      if (schedule_.has_read_marks()) state_.update(batch_, schedule_);
       const Step step = schedule_.next_step(BootClock::now());
       if (step.kind == Step::Kind::finish) return;
       // A step that a signal has interrupted comes again, unless the signal ends the call.
@@ -51,13 +51,15 @@ class Dispatcher {
     if (step.kind == Step::Kind::read_marks) {
       keep_connection();
       KLOCK_TRY(marked, read_marks(batch_, context_, schedule_.items_to_read(), interrupt_));
-      schedule_.on_marks(marked);
+      schedule_.on_marks(marked, BootClock::now());
     } else if (step.kind == Step::Kind::inspect) {
       return inspect();
     } else if (step.kind == Step::Kind::start) {
       return start();
     } else if (step.kind == Step::Kind::next_pass) {
       schedule_.next_pass(BootClock::now());
+    } else if (step.kind == Step::Kind::recount) {
+      recount();
     } else {
       wait(step.until);
     }
@@ -74,7 +76,7 @@ class Dispatcher {
     if (!workers_.has_idle()) return workers_.add();
     const std::string_view item = schedule_.start(random_below);
     // The first line of progress must come before anything that the command writes.
-    progress_.update(schedule_.counts());
+    show_progress();
     workers_.start(item);
     return {};
   }
@@ -88,7 +90,7 @@ class Dispatcher {
       else if (!asks_to_end(number))
         continue;
       if (signal_ == 0) signal_ = number;
-      schedule_.halt();
+      schedule_.abort();
     }
   }
 
@@ -122,16 +124,37 @@ class Dispatcher {
     return {};
   }
 
+  // The work does not depend on a recount, so a failure only delays the counts.
+  void recount() {
+    const Items items = schedule_.items_to_recount(BootClock::now());
+    if (items.empty()) return schedule_.on_recount({}, BootClock::now());
+    keep_connection();
+    if (const auto marked = read_marks(batch_, context_, items, interrupt_)) {
+      schedule_.on_recount(*marked, BootClock::now());
+      if (!schedule_.is_recounting())
+        schedule_.put_off_recount(connection_->rest(context_.deadline(), interrupt_));
+    } else {
+      connection_.reset();
+      if (is_raised(interrupt_)) return;
+      context_.explain(batch_.request.name, "cannot update its counts: " + marked.error().what);
+      schedule_.put_off_recount(BootClock::now());
+    }
+    // A worker that has become idle must not wait for the rest of a long recount.
+    wait({});
+  }
+
   void check_overdue(const LockState& lock) {
     if (settings_.overdue.value > Duration::zero() && !overdue_.found() &&
         overdue_.check(context_, lock, Mode::exclusive))
       schedule_.end_with_this_pass();
   }
 
+  Instant show_progress() { return progress_.update(schedule_.counts(), schedule_.estimate()); }
+
   void wait(Instant until) {
     if (BootClock::now() >= idle_at_) connection_.reset();
     if (connection_) until = std::min(until, idle_at_);
-    if (schedule_.has_read_marks()) until = std::min(until, progress_.update(schedule_.counts()));
+    if (schedule_.has_read_marks()) until = std::min(until, show_progress());
     workers_.wait(until, {[this] { schedule_.on_attempted(); },
                           [this](std::string_view item, const ItemResult& result) { on_end(item, result); }});
   }
@@ -143,7 +166,7 @@ class Dispatcher {
     else if (result.end != ItemEnd::untried)
       on_store_works();
     if (result.end == ItemEnd::failed)
-      report_.add_failure(batch_.request.name, context_.store->describe(), item, result.cause);
+      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result.cause);
     if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
         (!first_changed_ || is_earlier_item(item, first_changed_->first)))
       first_changed_ = {item, result.end};
@@ -160,7 +183,7 @@ class Dispatcher {
         policy.waits_for_store || (!schedule_.is_first_pass() && now < since + policy.reconnect);
     if (!waits || !is_transient(error.kind) || now >= policy.limit) {
       if (!error_) error_ = error;
-      return schedule_.halt();
+      return schedule_.abort();
     }
     schedule_.put_off_requests(std::min(now + outage_pauses_.next(), policy.limit));
     if (!std::exchange(away_since_, since) && policy.waits_for_store) tell(error.what, "waiting for it");
@@ -213,14 +236,14 @@ class Dispatcher {
     const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
                        schedule_.has_most_failures() || !rewritten_.empty();
     if (counts.left > 0 && tells) tell_of_left_items(counts.left);
-    return {counts.failed > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
+    return {counts.failed_here > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
   }
 
   const Batch& batch_;
   const Context context_;
   const Settings& settings_ = context_.settings;
   SignalReader& signals_;
-  CallReport& report_;
+  CallState& state_;
   const Interrupt interrupt_{signals_.fd()};
   const std::vector<Token> callers_ = ancestor_tokens();
   Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value,
@@ -247,11 +270,11 @@ class Dispatcher {
 }  // namespace
 
 int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
-                   CallReport& report) {
+                   CallState& state) {
   set_command_line("klock-dispatcher");
   auto reader = signals.reopen();
   if (!reader) return report_failure(context.say, batch.request.name, {}, reader.error());
-  const ExitResult end = Dispatcher(batch, context, *reader, report).run();
+  const ExitResult end = Dispatcher(batch, context, *reader, state).run();
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;
 }

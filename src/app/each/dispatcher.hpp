@@ -4,14 +4,13 @@
 #pragma once
 
 #include "app/each/batch.hpp"
-#include "app/each/call_report.hpp"
+#include "app/each/call_state.hpp"
 #include "supervise/signals.hpp"
 
 namespace klock {
 
 // For JobOptions::function. Blocks until all workers have ended, and returns the status of klock-each(1),
 // with 75 in place of -E. After an ending signal the process may die of that signal instead.
-int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
-                   CallReport& report);
+int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals, CallState& state);
 
 }  // namespace klock

@@ -33,29 +33,23 @@ bool speaks_to_terminal(const Messenger& say) {
   return !say.quiet() && isatty(STDERR_FILENO) == 1;
 }
 
-std::string progress_text(const ItemCounts& counts, const ItemCounts& first, Duration elapsed) {
+std::string progress_text(const ItemCounts& counts, std::optional<Milliseconds> remaining) {
   std::string text = std::to_string(counts.done) + " done, " + std::to_string(counts.running) + " running, " +
                      std::to_string(counts.failed) + " failed, " + std::to_string(counts.left) + " left";
-  const std::size_t open = counts.running + counts.left;
-  const std::size_t ended = first.running + first.left - open;
-  if (ended == 0 || open == 0) return text;
-  const auto rest =
-      std::chrono::duration<double>(elapsed) * static_cast<double>(open) / static_cast<double>(ended);
-  return text + ", about " + human_duration(std::chrono::ceil<std::chrono::seconds>(rest));
+  return remaining ? text + ", about " + human_duration(std::chrono::ceil<std::chrono::seconds>(*remaining))
+                   : text;
 }
 
 ProgressLine::ProgressLine(const Messenger& say, const EachRequest& request)
     : request_(request), due_(speaks_to_terminal(say) ? Instant() : k_never) {}
 
-Instant ProgressLine::update(const ItemCounts& counts) {
-  if (counts == shown_) return k_never;
+Instant ProgressLine::update(const ItemCounts& counts, const std::optional<Estimate>& estimate) {
   const Instant now = BootClock::now();
+  const auto remaining = estimate ? estimate->remaining_at(boot_ms(now)) : std::nullopt;
+  const Instant lapse = remaining ? Instant(Milliseconds(estimate->until_ms)) : k_never;
+  if (counts == shown_ && remaining.has_value() == shows_time_) return lapse;
   if (now < due_) return due_;
-  if (!first_) {
-    first_ = counts;
-    begun_ = now;
-  }
-  const std::string text = progress_text(counts, *first_, now - begun_);
+  const std::string text = progress_text(counts, remaining);
   std::string line = "klock: " + about(request_.name, text, {}, {});
   if (redraws_progress(request_)) {
     const std::size_t width = terminal_size(STDERR_FILENO).width;
@@ -68,7 +62,8 @@ Instant ProgressLine::update(const ItemCounts& counts) {
     due_ = now + k_line_interval;
   }
   shown_ = counts;
-  return k_never;
+  shows_time_ = remaining.has_value();
+  return lapse;
 }
 
 void ProgressLine::erase(const Messenger& say, const EachRequest& request) {

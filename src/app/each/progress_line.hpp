@@ -11,9 +11,8 @@ namespace klock {
 // Whether standard error is a terminal, and -q is not given.
 bool speaks_to_terminal(const Messenger& say);
 
-// "120 done, 4 running, 1 failed, 75 left, about 30s". The estimate comes from the items that have ended in
-// the time `elapsed` since the counts were `first`. Pure.
-std::string progress_text(const ItemCounts& counts, const ItemCounts& first, Duration elapsed);
+// "120 done, 4 running, 1 failed, 75 left, about 30s". Pure.
+std::string progress_text(const ItemCounts& counts, std::optional<Milliseconds> remaining);
 
 // The line is redrawn in place only if --output keeps the commands off the terminal, since redrawing would
 // erase a command's question. No call blocks: the line is left out while the terminal takes no output, or
@@ -22,16 +21,17 @@ class ProgressLine {
  public:
   ProgressLine(const Messenger& say, const EachRequest& request);
 
-  // Shows `counts` if they have changed, and a new line is due. Returns when to call again at the latest.
-  Instant update(const ItemCounts& counts);
+  // Shows `counts` and the time to go, if a new line is due, and the counts have changed or the time has come
+  // or lapsed. Returns when to call again at the latest.
+  Instant update(const ItemCounts& counts, const std::optional<Estimate>& estimate);
   // Makes room for a message, if the line is redrawn in place. Any process of the call may use it.
   static void erase(const Messenger& say, const EachRequest& request);
 
  private:
   const EachRequest& request_;
   Instant due_;
-  Instant begun_{};
-  std::optional<ItemCounts> first_, shown_;
+  std::optional<ItemCounts> shown_;
+  bool shows_time_ = false;
 };
 
 }  // namespace klock

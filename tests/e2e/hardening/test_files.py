@@ -40,6 +40,10 @@ MADE = {
         ("nobody", f"{GROUP} n true; look", "group/new/statistics.jobs", NOBODY, 0o664),
         ("nobody", "klock run n true; klock jobs --forget n; look", f"{STATE}/statistics.jobs", NOBODY, 0o600),
     ],
+    "report_files.cpp": [
+        ("nobody", f"echo a | {GROUP.replace('run', 'each')} n false 2>/dev/null || look", "group/new/*.report", NOBODY, 0o664),
+        ("nobody", "echo a | klock each n false 2>/dev/null || look", f"{STATE}/*.report", NOBODY, 0o600),
+    ],
     "markers.cpp": [
         ("nobody", f"{GROUP} --once k n true; look", "group/new/*.once", NOBODY, 0o644),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
@@ -73,6 +77,7 @@ IN_THE_WAY = {
     "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
     "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true")],
     "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
+    "report_files.cpp": [("here/a~b.report", f"touch -hd 2001-01-01 here/*; echo a | {HERE.replace('run', 'each')} n false || true")],
     "newest_file.cpp": [("here/klock:n.last", f"! {HERE} --latest n true"), ("here/a.last", f"{HERE} --latest n true")],
     "fence_clock.cpp": [("here/.epoch-notes", f"{HERE} n true")],
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],

@@ -45,10 +45,14 @@ struct ScheduledCall {
   // Returns each start with its second, and then the second of the end and the counts.
   std::string story() {
     using Kind = Schedule::Step::Kind;
-    Schedule schedule(items_of_letters(letters), parallel, patience);
-    for (Schedule::Step step{}; now != k_never && (step = schedule.next_step(now)).kind != Kind::finish;) {
+    const Items items = items_of_letters(letters);
+    Schedule schedule(items, parallel, patience);
+    for (Schedule::Step step{};
+         now < Instant(std::chrono::hours(1)) && (step = schedule.next_step(now)).kind != Kind::finish;) {
       if (step.kind == Kind::read_marks)
-        schedule.on_marks(std::vector<bool>(schedule.items_to_read().size()));
+        schedule.on_marks(std::vector<bool>(schedule.items_to_read().size()), now);
+      if (step.kind == Kind::recount)
+        schedule.on_recount(std::vector<bool>(schedule.items_to_recount(now).size()), now);
       if (step.kind == Kind::next_pass) schedule.next_pass(now);
       if (step.kind == Kind::wait) wait(schedule, step.until);
       if (step.kind == Kind::inspect) {
@@ -63,7 +67,7 @@ struct ScheduledCall {
         schedule.on_attempted();
       }
     }
-    return starts + "end" + seconds() + ": " + progress_text(schedule.counts(), schedule.counts(), {});
+    return starts + "end" + seconds() + ": " + progress_text(schedule.counts(), {});
   }
 };
 
@@ -105,19 +109,22 @@ TEST(Schedule, APausedItemIsLeftWithoutAWait) {
 }
 
 TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
-  Schedule schedule({"a"}, 1, std::nullopt);
-  schedule.on_marks({false});
+  const Items items{"a"};
+  Schedule schedule(items, 1, std::nullopt);
+  schedule.on_marks({false}, {});
   schedule.on_states({ItemState::running}, 2, {});
   schedule.next_pass({});
   const Instant answered = Instant() + std::chrono::seconds(3);
   schedule.on_states({ItemState::running}, 2, answered);
+  schedule.put_off_recount(answered);
   EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
 }
 
 // Starts one item after the other, lets each end as `ends` says, and returns their letters.
 std::string starts_with_ends(std::optional<std::size_t> calls, const std::vector<ItemEnd>& ends) {
-  Schedule schedule(items_of_letters("abcdefghijklmnopqrstuvwxyz"), 2, std::nullopt);
-  schedule.on_marks(std::vector<bool>(26));
+  const Items items = items_of_letters("abcdefghijklmnopqrstuvwxyz");
+  Schedule schedule(items, 2, std::nullopt);
+  schedule.on_marks(std::vector<bool>(26), {});
   std::string starts;
   for (const ItemEnd end : ends) {
     schedule.on_states(std::vector(schedule.items_to_inspect().size(), ItemState::pending), calls, {});
@@ -146,8 +153,9 @@ TEST(Schedule, AChosenItemThatWasNotTriedReturnsToItsPlace) {
 }
 
 TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
-  Schedule schedule(items_of_letters("ab"), 2, std::nullopt);
-  schedule.on_marks({false, false});
+  const Items items = items_of_letters("ab");
+  Schedule schedule(items, 2, std::nullopt);
+  schedule.on_marks({false, false}, {});
   schedule.on_states({ItemState::running, ItemState::pending}, 2, {});
   const std::string_view own = schedule.start(last_choice);
   schedule.on_attempted();
@@ -159,8 +167,9 @@ TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
 
 TEST(Schedule, ACallThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
   const std::string letters(k_items_per_request + 1, 'a');
-  Schedule schedule(items_of_letters(letters), 1, std::nullopt);
-  schedule.on_marks(std::vector<bool>(k_items_per_request));
+  const Items items = items_of_letters(letters);
+  Schedule schedule(items, 1, std::nullopt);
+  schedule.on_marks(std::vector<bool>(k_items_per_request), {});
   schedule.halt();
   EXPECT_FALSE(schedule.has_read_marks());
   EXPECT_TRUE(Schedule({}, 1, std::nullopt).has_read_marks());
@@ -179,6 +188,8 @@ class SeededCall {
       if (step.kind == Kind::finish) return check_end();
       if (step.kind == Kind::read_marks) read_marks();
       if (step.kind == Kind::inspect) inspect();
+      if (step.kind == Kind::recount)
+        schedule_.on_recount(std::vector<bool>(schedule_.items_to_recount(now_).size()), now_);
       if (step.kind == Kind::next_pass) schedule_.next_pass(now_);
       if (step.kind == Kind::start) start();
       if (step.kind == Kind::wait) wait(step.until);
@@ -199,7 +210,7 @@ class SeededCall {
       marked.push_back(one_in(5));
       if (marked.back()) ends_[item.data()] = ItemEnd::skipped;
     }
-    schedule_.on_marks(marked);
+    schedule_.on_marks(marked, now_);
   }
 
   void inspect() {
@@ -223,7 +234,7 @@ class SeededCall {
 
   void wait(Instant until) {
     now_ = running_.empty() ? until : std::min(until, running_.begin()->first);
-    ASSERT_NE(now_, k_never) << "the call waits for nothing";
+    ASSERT_LT(now_, Instant(std::chrono::hours(1))) << "the call waits for nothing";
     if (!running_.contains(now_)) return;
     using enum ItemEnd;
     constexpr std::array k_ends{done, done, failed, skipped, busy, paused, untried, changed, missing};
@@ -237,8 +248,8 @@ class SeededCall {
     const std::size_t done = ended_as(ItemEnd::done) + ended_as(ItemEnd::skipped);
     const std::size_t failed = ended_as(ItemEnd::failed);
     EXPECT_TRUE(running_.empty());
-    EXPECT_EQ(schedule_.counts(),
-              (ItemCounts{done, 0, failed, letters_.size() - done - failed, ended_as(ItemEnd::done)}));
+    EXPECT_EQ(schedule_.counts(), (ItemCounts{done, 0, failed, letters_.size() - done - failed,
+                                              ended_as(ItemEnd::done), failed}));
     EXPECT_EQ(schedule_.has_most_failures(), has_most_failures());
     EXPECT_TRUE(has_most_failures() || patience_ || ends_.size() == letters_.size())
         << "an item has had no turn";
@@ -251,7 +262,8 @@ class SeededCall {
       one_in(3) ? std::optional<Duration>(Milliseconds(random_() % 3 * 100)) : std::nullopt;
   const std::optional<std::size_t> most_failures_ =
       one_in(2) ? std::optional<std::size_t>(1 + random_() % 4) : std::nullopt;
-  Schedule schedule_{items_of_letters(letters_), parallel_, patience_, most_failures_};
+  const Items items_ = items_of_letters(letters_);
+  Schedule schedule_{items_, parallel_, patience_, most_failures_};
   Instant now_{};
   std::multimap<Instant, std::string_view> running_;
   std::map<const char*, ItemEnd> ends_;  // of the items that need no further turn in this call
@@ -264,8 +276,40 @@ TEST(Schedule, HoweverItemsEndEachHasOneTurnNoneStartsAfterTheMostFailuresAndThe
   }
 }
 
-TEST(ProgressText, TheEstimateLeavesOutTheItemsThatWereDoneBefore) {
-  EXPECT_EQ(progress_text({1009, 4, 1, 86}, {1000, 0, 0, 100}, std::chrono::seconds(10)),
+TEST(Schedule, AnItemThatHasFailedHereAndHasAMarkNowIsDoneButStillCountsAsAnAttempt) {
+  const Items items = items_of_letters("abc");
+  Schedule schedule(items, 1, std::nullopt, 1);
+  schedule.on_marks({false, false, false}, {});
+  schedule.on_states(std::vector(3, ItemState::pending), 1, {});
+  const std::string_view item = schedule.start(last_choice);
+  schedule.on_attempted();
+  schedule.on_end(item, ItemEnd::failed, {});
+  ASSERT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::finish);
+  schedule.recount_all();
+  ASSERT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::recount);
+  EXPECT_EQ(schedule.items_to_recount({}), items);
+  schedule.on_recount({true, false, true}, {});
+  EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::finish);
+  EXPECT_EQ(schedule.counts(), (ItemCounts{.done = 2, .left = 1, .failed_here = 1}));
+  EXPECT_TRUE(schedule.has_most_failures());
+}
+
+TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
+  const Items items = items_of_letters("ab");
+  Schedule schedule(items, 1, std::nullopt);
+  schedule.on_marks({false, false}, {});
+  schedule.on_states(std::vector(2, ItemState::pending), 1, {});
+  schedule.start(last_choice);
+  const Instant later(std::chrono::seconds(10));
+  schedule.halt();
+  EXPECT_EQ(schedule.next_step(later).kind, Schedule::Step::Kind::recount);
+  schedule.abort();
+  EXPECT_EQ(schedule.next_step(later).kind, Schedule::Step::Kind::wait);
+  EXPECT_EQ(schedule.next_step(later).until, k_never);
+}
+
+TEST(ProgressText, TheTimeToGoIsRoundedUpToSeconds) {
+  EXPECT_EQ(progress_text({1009, 4, 1, 86}, Milliseconds(89'001)),
             "1009 done, 4 running, 1 failed, 86 left, about 1m30s");
 }
 

@@ -23,10 +23,9 @@ class Crowd {
   static constexpr std::size_t k_items = 400;
 
   Crowd(const CrowdPlan& plan, unsigned seed) : plan_(plan), random_(seed) {
-    Items items;
-    for (std::size_t i = 0; i < k_items; ++i) items.emplace_back(&text_[i], 1);
+    for (std::size_t i = 0; i < k_items; ++i) items_.emplace_back(&text_[i], 1);
     for (std::size_t i = 0; i < plan.calls; ++i) {
-      Call& call = calls_.emplace_back(Schedule(items, plan.parallel, std::nullopt));
+      Call& call = calls_.emplace_back(Schedule(items_, plan.parallel, std::nullopt));
       after(one_way(), [this, &call] { follow(call); });
     }
     while (!events_.empty()) {
@@ -85,7 +84,8 @@ class Crowd {
       if (step.kind == Kind::finish) end_ = now_;
       if (step.kind == Kind::finish) return;
       if (step.kind == Kind::inspect) return inspect(call);
-      if (step.kind == Kind::read_marks) call.schedule.on_marks(std::vector<bool>(k_items));
+      if (step.kind == Kind::read_marks) call.schedule.on_marks(std::vector<bool>(k_items), now_);
+      if (step.kind == Kind::recount) return recount(call);
       if (step.kind == Kind::next_pass) call.schedule.next_pass(now_);
       if (step.kind == Kind::start) start(call);
       if (step.kind != Kind::wait) continue;
@@ -111,6 +111,16 @@ class Crowd {
         call.schedule.on_states(states, plan_.may_count ? std::optional(plan_.calls) : std::nullopt, now_);
         follow(call);
       });
+    });
+  }
+
+  void recount(Call& call) {
+    const Items items = call.schedule.items_to_recount(now_);
+    std::vector<bool> marked;
+    for (const std::string_view item : items) marked.push_back(states_[position_of(item)] == ItemState::done);
+    after(items.empty() ? Duration() : 2 * one_way(), [this, &call, marked] {
+      call.schedule.on_recount(marked, now_);
+      follow(call);
     });
   }
 
@@ -155,6 +165,7 @@ class Crowd {
   const CrowdPlan plan_;
   std::mt19937 random_;
   const std::string text_ = std::string(k_items, 'x');
+  Items items_;
   std::vector<ItemState> states_ = std::vector(k_items, ItemState::pending);
   std::deque<Call> calls_;
   std::multimap<Instant, std::function<void()>> events_;

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: MIT
+#include "app/each/call_state.hpp"
+
+#include "lease/jobs/job_line.hpp"
+#include "output/escape.hpp"
+#include "output/message.hpp"
+#include "util/text/unicode.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+template <std::size_t size>
+void put_text(std::array<char, size>& field, const std::string& text) {
+  field = {};
+  text.copy(field.data(), size - 1);
+}
+
+// Drops whole lines until the record of the job has room for the rest.
+std::string with_last_line(std::string lines, const std::string& message) {
+  const std::string line = "klock: " + message;
+  lines += (lines.empty() ? "" : "\n") + line;
+  while (end_of_output(lines).size() < lines.size() && lines.size() > line.size())
+    lines.erase(0, lines.find('\n') + 1);
+  return lines;
+}
+
+}  // namespace
+
+void CallState::update(const Batch& batch, const Schedule& schedule) {
+  if (progress_.counts == schedule.counts() && progress_.estimate == schedule.estimate()) return;
+  ++version_;
+  take_counts(batch, schedule);
+  ++version_;
+}
+
+void CallState::take_counts(const Batch& batch, const Schedule& schedule) {
+  const auto is_done = [&](const Failure& failure) {
+    return schedule.is_done(batch.items[failure.position]);
+  };
+  Failure* const first = progress_.failures.data();
+  progress_.listed =
+      static_cast<std::size_t>(std::remove_if(first, first + progress_.listed, is_done) - first);
+  progress_.counts = schedule.counts();
+  progress_.estimate = schedule.estimate();
+}
+
+void CallState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
+                            std::string_view item, const std::string& cause) {
+  ++version_;
+  take_counts(batch, schedule);
+  auto& [counts, estimate, failures, listed] = progress_;
+  if (listed == failures.size())
+    std::shift_left(failures.begin(), failures.end(), 1);
+  else
+    ++listed;
+  Failure& failure = failures.at(listed - 1) = {batch.position_of(item), BootClock::now()};
+  put_text(failure.cause, shortened(cause, k_longest_part));
+  ++version_;
+
+  const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
+  const std::string quoted = "'" + part(item) + "'";
+  put_text(last_failure_, "the last to fail was " + quoted + ": " + part(cause));
+  put_text(lines_, with_last_line(lines_.data(), about(batch.request.name,
+                                                       quoted + " has failed: " + part(cause), store, {})));
+}
+
+std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& batch) {
+  const std::uint64_t version = version_;
+  const Progress progress = progress_;
+  // Unlike a plain load, this step cannot come before the end of the copying.
+  if (version % 2 != 0 || version_.fetch_add(0) != version || !progress.counts) return std::nullopt;
+  report.round = batch.round();
+  report.items = batch.items.size();
+  report.done = progress.counts->done;
+  report.done_here = progress.counts->done_here;
+  report.failed_here = progress.counts->failed_here;
+  report.failed = progress.counts->failed;
+  report.estimate = progress.estimate;
+  for (const Failure& failure : std::span(progress.failures).first(progress.listed)) {
+    const std::string_view item = batch.items.at(failure.position);
+    report.failures.push_back({std::string(item), failure.cause.data(), batch.names.lock_of(item).name,
+                               batch.key_of(item).value_or(report.round), report.host,
+                               boot_ms(failure.time)});
+  }
+  return report;
+}
+
+std::string CallState::summary() const {
+  if (!progress_.counts) return {};
+  const auto [done, running, failed, left, done_here, failed_here] = *progress_.counts;
+  if (done + running + failed + left == 0) return "the list is empty";
+  // Items are still running only if the dispatcher was killed, and they get no mark.
+  return std::to_string(done_here) + " done now, " + std::to_string(done - done_here) +
+         " done before or by others, " + std::to_string(failed) + " failed, " +
+         std::to_string(left + running) + " left";
+}
+
+std::string CallState::stored_text(const std::string& name) const {
+  if (lines_.front() == '\0') return {};
+  return with_last_line(lines_.data(), about(name, summary(), {}, last_failure_.data()));
+}
+
+}  // namespace klock

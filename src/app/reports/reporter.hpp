@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: MIT
+// Stores the reports of one call of `klock each`. A report is only for people, so a failure to store it shows
+// only with -v, and a thread of its own keeps a silent store from delaying the items.
+#pragma once
+
+#include "app/context.hpp"
+#include "lease/jobs/batch_report.hpp"
+#include "util/fd.hpp"
+#include "util/threads/thread.hpp"
+
+namespace klock {
+
+// For the main thread of the klock process, while the call holds the batch's name.
+class Reporter {
+ public:
+  // Returns the present report with its times in boot_ms(), or nullopt if there is none now. It is called in
+  // the thread, and must not block.
+  using Source = std::function<std::optional<BatchReport>()>;
+
+  // Stores the running report after two seconds, and then within ten seconds of each change.
+  Reporter(const Context& context, LockName batch, Source source);
+  ~Reporter() { stop(); }
+
+  // Stores `last` if there is one, and removes the running report. Blocks until `deadline` at most.
+  void finish(const std::optional<BatchReport>& last, Instant deadline);
+
+ private:
+  void keep_reporting();
+  void stop();
+  bool store(const Context& context, const std::string& place, BatchReport report, Instant deadline,
+             Interrupt interrupt) const;
+
+  const Context& context_;
+  const LockName batch_;
+  const Source source_;
+  Fd stop_requested_;
+  std::optional<std::string> running_place_;  // once the thread has tried to store there
+  Thread thread_;
+};
+
+}  // namespace klock

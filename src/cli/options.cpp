@@ -150,7 +150,7 @@ constexpr Option k_options[] = {
               {"each", Heading::reporting, 6, "append the commands' output to FILE",
                "append the commands' output to this file"}}},
     {.name = "failed",
-     .uses = {{"jobs", Heading::listing, 1, "only the jobs that have failed, with their output"}}},
+     .uses = {{"jobs", Heading::listing, 1, "only the jobs that have failed, with their output or failed items"}}},
     {.name = "wait", .letter = 'w', .value = a_duration(),
      .uses = {{"pause", Heading::waiting, 1, "then wait at most D for running jobs to end",
                "then wait this long for running jobs to end"}}},

@@ -133,7 +133,9 @@ Exit status:
   128+S     interrupted by signal S
 )";
 
-constexpr std::string_view k_status_notes = R"(Without NAME, shows every lock that is in use.
+constexpr std::string_view k_status_notes =
+    R"(Without NAME, shows every lock that is in use. For the NAME of a batch, also
+shows how far it is, the time to go, and its running and failed items.
 
 Exit status:
   0         at least one of the locks is held
@@ -217,7 +219,8 @@ Exit status:
 constexpr std::string_view k_jobs_notes =
     R"(A job is a name under which run, each or flock has run a command. A job's
 state is paused, late (see run --expect), running, failed, ok or new. RECENT has
-the last results, the newest on the right: + is a success, and x a failure.
+the last results, the newest on the right: + is a success, and x a failure. The
+RESULT of a running batch says how many of its items are done.
 
 Exit status:
   0         done, also when there is nothing to show

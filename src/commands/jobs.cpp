@@ -4,6 +4,7 @@
 
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/job_writer.hpp"
+#include "app/reports/batch_lookup.hpp"
 #include "commands/commands.hpp"
 #include "output/display_width.hpp"
 #include "output/escape.hpp"
@@ -22,6 +23,7 @@ namespace {
 Result<int> forget_job(const Context& context, const std::string& name) {
   const KeptConnection connection(*context.store);
   KLOCK_TRY(job, job_named(context, name, {}));
+  forget_reports(context, job.lock);
   auto forgotten = context.store->facets().jobs->forget_job(job.lock.name, context.deadline());
   if (const auto state = context.store->inspect(job.lock, context.deadline(), {}); state && state->pause)
     JobWriter(context, Duration::max())
@@ -66,11 +68,20 @@ std::string text_of_jobs(const std::vector<JobStatus>& jobs, const JobsRequest& 
   return text;
 }
 
+Result<std::vector<JobStatus>> read_jobs_and_batches(const Context& context, const JobsRequest& request) {
+  const KeptConnection connection(*context.store);
+  KLOCK_TRY(jobs, read_jobs(context, request.patterns));
+  if (request.what == JobsRequest::What::names && !request.failed) return jobs;
+  if (const Status added = add_batches(context, jobs); !added)
+    tell_of_unread_reports(context, "jobs", added.error());
+  return jobs;
+}
+
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {
   allow_stale_reads(context, "jobs");
-  KLOCK_TRY(found, read_jobs(context, request.patterns));
+  KLOCK_TRY(found, read_jobs_and_batches(context, request));
   if (request.failed && request.what != JobsRequest::What::check)
-    std::erase_if(found, [](const JobStatus& job) { return !job.has_failed; });
+    std::erase_if(found, [](const JobStatus& job) { return !job.has_failure(); });
   const std::string text = text_of_jobs(found, request, context.store->describe());
   if (found.empty() && request.what == JobsRequest::What::table)
     tell_nothing_found(context, join(request.patterns, " "),

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: MIT
-// `klock status`: shows who holds the named locks, and who waits for them.
+// `klock status`: shows who holds the named locks, and who waits for them, and how far a batch is.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
+#include "app/reports/batch_lookup.hpp"
 #include "commands/commands.hpp"
+#include "output/jobs/batch_text.hpp"
 #include "output/jobs/jobs.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -42,11 +46,21 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
   return states;
 }
 
+// `items` are the listed locks, among which the running items of a batch are found.
+std::string text_of_lock(const Context& context, const LockState& state, const BatchStatus* batch,
+                         const std::vector<LockState>& items) {
+  const std::string where = context.store->describe();
+  if (batch == nullptr) return status_text({state}, where);
+  return status_text(state, where, *batch,
+                     batch_lines(state.lock.name, *batch, items, isatty(STDOUT_FILENO) == 1));
+}
+
 // A free name is shown with its last run, with a run of its job under another lock, and with the items of its
 // pool that are held. A store that does not tell these changes neither the answer nor the status.
 std::string text_of_free_lock(const Context& context, const StatusRequest& request, LockState state,
-                              const std::vector<LockState>& listed) {
-  const auto job = job_of_free_lock(context, state.lock, request.key);
+                              const BatchStatus* batch, const std::vector<LockState>& listed) {
+  auto job = job_of_free_lock(context, state.lock, request.key);
+  if (job && batch != nullptr) job->batch = *batch;
   if (job && !state.pause) state.pause = job->pause;
   std::string runs = job ? last_run_line(*job) : "";
   if (job && job->current)
@@ -57,23 +71,25 @@ std::string text_of_free_lock(const Context& context, const StatusRequest& reque
   for (const LockState& item : listed)
     if (item.lock.name.starts_with(state.lock.name + ':') && item.occupancy != Occupancy::free)
       items.push_back(item);
-  const std::string where = context.store->describe();
-  return status_text({std::move(state)}, where) + runs + status_text(items, where);
+  return text_of_lock(context, state, batch, {}) + runs + status_text(items, context.store->describe());
 }
 
 std::string text_of_locks(const Context& context, const StatusRequest& request,
-                          const std::vector<LockState>& states,
+                          const std::vector<LockState>& states, const Batches& batches,
                           std::optional<std::vector<LockState>>& listed) {
   std::string text;
   for (const LockState& state : states) {
-    if (state.occupancy != Occupancy::free || request.names.empty()) {
+    const BatchStatus* const batch = find_batch(batches, state.lock);
+    const bool is_free = state.occupancy == Occupancy::free && !request.names.empty();
+    if (!is_free && batch == nullptr) {
       text += status_text({state}, context.store->describe());
       continue;
     }
     const std::string items = (states.size() == 1 ? literal_pattern(state.lock.name) : "*") + ":*";
     if (!listed)
       listed = context.store->list(items, context.deadline(), {}).value_or(std::vector<LockState>());
-    text += text_of_free_lock(context, request, state, *listed);
+    text += is_free ? text_of_free_lock(context, request, state, batch, *listed)
+                    : text_of_lock(context, state, batch, *listed);
   }
   return text;
 }
@@ -89,10 +105,15 @@ int status(const StatusRequest& request) {
   std::optional<std::vector<LockState>> listed;
   const auto states = inspect_locks(*context, request, listed);
   if (!states) return context->fail(subject, states.error());
-  const std::string where = context->store->describe();
-  if (const auto written = write_stdout(request.json ? status_json(*states, where)
-                                                     : text_of_locks(*context, request, *states, listed));
-      !written)
+  Batches batches;
+  if (auto found = request.names.empty() ? Batches() : batches_of(*context, *states, {}))
+    batches = *std::move(found);
+  else
+    tell_of_unread_reports(*context, subject, found.error());
+  const std::string text = request.json ? status_json(*states, context->store->describe(),
+                                                      request.names.empty() ? nullptr : &batches)
+                                        : text_of_locks(*context, request, *states, batches, listed);
+  if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, subject, {}, written.error());
   if (states->empty() && !request.json) tell_nothing_found(*context, {}, "no locks are held");
   const bool taken = std::any_of(states->begin(), states->end(),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock watch`: shows the locks on a live screen, or prints one snapshot of that screen.
 #include "app/context.hpp"
+#include "app/reports/batch_lookup.hpp"
 #include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
 #include "output/stdout.hpp"
@@ -14,6 +15,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <string>
@@ -27,6 +29,18 @@ constexpr Duration k_escape_patience = std::chrono::milliseconds(100);
 
 // The pause after a key has interrupted a query, so that fast typing does not flood the store.
 constexpr Duration k_quiet = std::chrono::milliseconds(200);
+
+// A call stores its report only every ten seconds.
+constexpr Duration k_batches_interval = std::chrono::seconds(5);
+
+// Only a lock with shared holds can be a batch that is under way.
+std::vector<LockState> shared_locks(const std::vector<LockState>& states) {
+  std::vector<LockState> shared;
+  for (const LockState& state : states)
+    if (std::ranges::any_of(state.holders, [](const Holder& one) { return one.shares && !one.in_slot; }))
+      shared.push_back(state);
+  return shared;
+}
 
 WatchPicture picture_of(std::vector<LockState> states, const Context& context, std::string stale_read = {}) {
   return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(stale_read)};
@@ -47,7 +61,7 @@ class Watch {
     auto states = context_.store->list(request_.pattern, context_.deadline(), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return Unexpected(std::move(states).error());
-    picture_ = picture_of(*std::move(states), context_, stale_read_);
+    take_picture(*std::move(states), {signals_.fd()});
     schedule_poll({signals_.fd()});
     KLOCK_CHECK(listen());
     for (;;) {
@@ -131,7 +145,7 @@ class Watch {
     const Interrupt interrupt = keys_and_signals_.interrupt();
     auto states = context_.store->list(request_.pattern, context_.deadline(), interrupt);
     if (states) {
-      picture_ = picture_of(*std::move(states), context_, stale_read_);
+      take_picture(*std::move(states), interrupt);
     } else {
       if (is_raised(interrupt)) {
         next_poll_ = BootClock::now() + k_quiet;
@@ -144,6 +158,19 @@ class Watch {
     }
     schedule_poll(interrupt);
     return {};
+  }
+
+  void take_picture(std::vector<LockState> states, Interrupt interrupt) {
+    Batches batches = std::move(picture_.batches);
+    if (const auto shared = shared_locks(states); shared.empty()) {
+      batches.clear();
+    } else if (BootClock::now() >= next_batches_) {
+      if (auto read = batches_of(context_, shared, interrupt); read || !is_raised(interrupt))
+        batches = std::move(read).value_or(Batches());
+      next_batches_ = BootClock::now() + k_batches_interval;
+    }
+    picture_ = picture_of(std::move(states), context_, stale_read_);
+    picture_.batches = std::move(batches);
   }
 
   // The user's interval applies even if each poll needs a login.
@@ -166,6 +193,7 @@ class Watch {
   WatchPicture picture_;
   std::string stale_read_;  // why the last poll may be out of date; empty if it is not
   Instant next_poll_{};
+  Instant next_batches_{};
   std::string input_;  // the bytes of a key that is not complete yet
 };
 
@@ -181,16 +209,26 @@ int watch_live(const WatchRequest& request) {
   return end->status;
 }
 
+Result<WatchPicture> read_picture(const Context& context, const std::string& pattern) {
+  const KeptConnection connection(*context.store);
+  KLOCK_TRY(states, context.store->list(pattern, context.deadline(), {}));
+  WatchPicture picture = picture_of(std::move(states), context);
+  if (auto batches = batches_of(context, shared_locks(picture.states), {}))
+    picture.batches = *std::move(batches);
+  else
+    tell_of_unread_reports(context, "watch", batches.error());
+  return picture;
+}
+
 int watch_once(const WatchRequest& request) {
   const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
   allow_stale_reads(*context, "watch");
-  auto states = context->store->list(request.pattern, context->deadline(), {});
-  if (!states) return context->fail("watch", states.error());
+  const auto picture = read_picture(*context, request.pattern);
+  if (!picture) return context->fail("watch", picture.error());
   WatchView view;
   view.sort = request.sort;
-  const WatchPicture picture = picture_of(*std::move(states), *context);
-  if (const auto written = write_stdout(watch_text(picture, view, screen_size().width)); !written)
+  if (const auto written = write_stdout(watch_text(*picture, view, screen_size().width)); !written)
     return report_failure(context->say, "watch", {}, written.error());
   return k_exit_ok;
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
+#include "lease/jobs/batch_status.hpp"
 #include "lease/lock_state.hpp"
 #include "util/fatal.hpp"
 #include "util/text/wall_time.hpp"
@@ -37,6 +38,24 @@ inline Json pause_json(const Pause& pause) {
   return {{"by", text_or_null(pause.who.user.empty() ? "" : pause.who.user + "@" + pause.who.host)},
           {"until", text_or_null(pause.until_wall_ms > 0 ? utc_time(pause.until_wall_ms) : "")},
           {"message", text_or_null(pause.who.message)}};
+}
+
+// Null without counts.
+inline Json batch_json(const BatchStatus* batch) {
+  if (batch == nullptr || !batch->counts) return nullptr;
+  Json failures = Json::array();
+  for (const ItemFailure& failure : batch->failures)
+    failures.push_back({{"item", failure.item},
+                        {"lock", failure.lock},
+                        {"host", failure.host},
+                        {"time", text_or_null(utc_time(failure.time_ms))},
+                        {"cause", failure.cause},
+                        {"output", nullptr}});
+  return {{"items", batch->counts->items},
+          {"done", batch->counts->done},
+          {"failed", batch->failed},
+          {"remaining_ms", ms_or_null(batch->counts->remaining)},
+          {"failures", std::move(failures)}};
 }
 
 }  // namespace klock

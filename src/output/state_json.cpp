@@ -64,9 +64,13 @@ Json lock_json(const LockState& state, const std::string& store) {
 
 }  // namespace
 
-std::string status_json(const std::vector<LockState>& states, const std::string& store) {
+std::string status_json(const std::vector<LockState>& states, const std::string& store,
+                        const Batches* batches) {
   Json json = Json::array();
-  for (const LockState& state : states) json.push_back(lock_json(state, store));
+  for (const LockState& state : states) {
+    json.push_back(lock_json(state, store));
+    if (batches != nullptr) json.back()["batch"] = batch_json(find_batch(*batches, state.lock));
+  }
   return indented(json);
 }
 

@@ -44,7 +44,7 @@ std::string servers_answering(const LockState& state) {
   return ", " + std::to_string(state.answered) + " of " + std::to_string(state.servers) + " servers answer";
 }
 
-std::string holder_lines(const Holder& holder, const LockState& state) {
+std::string holder_lines(const Holder& holder, const LockState& state, const BatchStatus& batch) {
   if (holder.cooldown)
     return "  kept taken by --min-hold after " + describe_holder(holder) +
            "\n    free again: " + time_left(holder) + "\n";
@@ -52,6 +52,8 @@ std::string holder_lines(const Holder& holder, const LockState& state) {
   if (!holder.id.empty()) details = "id " + escape_text(holder.id, 64) + ", " + details;
   if (holder.fence != 0) details += ", fence " + std::to_string(holder.fence);
   details += servers_holding(holder, state);
+  if (const auto done = batch.done_by_call.find(holder.id); done != batch.done_by_call.end())
+    details += "; has done " + std::to_string(done->second) + (done->second == 1 ? " item" : " items");
   if (holder.unrenewed_for()) details += "\n    " + describe_unrenewed(holder);
   if (holder.stop) details += "\n    stop requested: " + describe_release(*holder.stop);
   return "  held by " + describe_holder(holder) + "\n    " + details + "\n";
@@ -63,19 +65,6 @@ std::string waiter_line(const Waiter& waiter, std::size_t place) {
   if (waiter.waiting) line += ", waiting " + human_duration(*waiter.waiting);
   if (!waiter.who.message.empty()) line += ": " + escape_text(waiter.who.message, 500);
   return line + "\n";
-}
-
-std::string lock_text(const LockState& state, const std::string& store) {
-  std::string text = escape_text(state.lock.name) + ": " + summary(state) + servers_answering(state);
-  if (!store.empty()) text += " (" + terminal_safe(store) + ")";
-  text += "\n";
-  if (state.pause) text += "  " + describe_pause(*state.pause) + "\n";
-  for (const Holder& holder : state.holders)
-    text += state.occupancy == Occupancy::held ? holder_lines(holder, state)
-                                               : "  free again: " + time_left(holder) + "\n";
-  std::size_t place = 0;
-  for (const Waiter& waiter : state.waiters) text += waiter_line(waiter, ++place);
-  return text;
 }
 
 TableRow list_row(const LockState& state) {
@@ -97,9 +86,24 @@ TableRow list_row(const LockState& state) {
 
 }  // namespace
 
+std::string status_text(const LockState& state, const std::string& store, const BatchStatus& batch,
+                        const std::vector<std::string>& lines) {
+  std::string text = escape_text(state.lock.name) + ": " + summary(state) + servers_answering(state);
+  if (!store.empty()) text += " (" + terminal_safe(store) + ")";
+  text += "\n";
+  if (state.pause) text += "  " + describe_pause(*state.pause) + "\n";
+  for (const std::string& line : lines) text += "  " + line + "\n";
+  for (const Holder& holder : state.holders)
+    text += state.occupancy == Occupancy::held ? holder_lines(holder, state, batch)
+                                               : "  free again: " + time_left(holder) + "\n";
+  std::size_t place = 0;
+  for (const Waiter& waiter : state.waiters) text += waiter_line(waiter, ++place);
+  return text;
+}
+
 std::string status_text(const std::vector<LockState>& states, const std::string& store) {
   std::string text;
-  for (const LockState& state : states) text += lock_text(state, store);
+  for (const LockState& state : states) text += status_text(state, store, {}, {});
   return text;
 }
 

@@ -22,6 +22,7 @@ from support.servers import RedisServer  # noqa: E402
 MOST_WORDS = 2000
 WIDEST_PROSE = 120
 VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
+           r" on \S+ (?=for|at)": " on HOST ",
            r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
            r"(?<=\S) +": " ", r"\++": "+"}
 
@@ -70,10 +71,10 @@ class Reader:
             script = directory / (name + (".py" if name == "manage" else ".sh"))
             script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
             script.chmod(0o755)
-        (directory / "load.sh").write_text('#!/bin/sh\ngrep -q , "$1"\n')
+        (directory / "load.sh").write_text('#!/bin/sh\ngrep -q , "$1" || exit\n! grep -q long "$1" || exec sleep 1000\n')
         (directory / "load.sh").chmod(0o755)
         (directory / "in").mkdir()
-        for month, text in ("March", "broken"), ("April", "1,2"):
+        for month, text in ("March", "broken"), ("April", "1,2"), ("August", "3,4"), ("May", "long,1"), ("June", "long,2"):
             (directory / f"in/Orders {month}.csv").write_text(text)
 
     def start(self, line):
@@ -112,7 +113,10 @@ def terminal(reader, text):
     examples = re.findall(r"^    \$ (.*?) *(?:#.*)?\n((?:    [^$].*\n)*)", text, re.M)
     assert len(examples) >= 5
     for line, shown in examples:
-        if line.endswith("&"):
+        if " each " in line:
+            reader.start(line)
+            wait_until(lambda: " done, " in reader.run("klock status import")[0], timeout=30, what="the batch has a report", pause=0.1)
+        elif line.endswith("&"):
             reader.start("exec " + line[:-1])
             wait_until(lambda: reader.runs_of("import"), timeout=30, what="the job runs")
         elif shape(output := reader.run(line)[0]) != shape(re.sub("(?m)^    ", "", shown)):
@@ -156,6 +160,7 @@ def faults(text):
             return [*found, *set_up(reader, text), *terminal(reader, text), *other_tools(reader, text),
                     *in_sentences(reader, text), *left_out(reader, text)]
         finally:
+            reader.run("klock force-release import --yes")
             for job in reader.jobs:
                 job.terminate()
                 job.wait(60)

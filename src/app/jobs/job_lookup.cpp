@@ -79,6 +79,7 @@ std::vector<JobStatus> rows_of_jobs(const Context& context, JobRecords records,
     JobStatus& job = jobs.emplace_back(job_status(record, dead, pause, now_ms));
     job.name = shown_job_name(name);
     job.lock = lock;
+    if (state != states.end()) job.holders = state->second.holders;
     const auto has_item_key = [&](const JobRun& run) { return run.key.starts_with(lock.key + ':'); };
     job.is_pool = !record.key.empty() && std::ranges::any_of(job.runs, has_item_key);
   }

@@ -26,7 +26,8 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
          {"expect_ms", ms_or_null(job.expect)},
          {"last_success", job.last_success_ms ? Json(utc_time(*job.last_success_ms)) : Json(nullptr)},
          {"paused", job.pause ? pause_json(*job.pause) : Json(nullptr)},
-         {"runs", std::move(runs)}});
+         {"runs", std::move(runs)},
+         {"batch", batch_json(job.batch ? &*job.batch : nullptr)}});
   }
   return indented(all);
 }
@@ -38,7 +39,7 @@ std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::strin
     const std::string labels =
         "{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) + "\"} ";
     JobStatus& shown = labelled.try_emplace(labels, job).first->second;
-    const bool has_failed = shown.has_failed || job.has_failed;
+    const bool has_failed = shown.has_failure() || job.has_failure();
     if (job.state == JobState::late) shown = job;
     shown.has_failed = has_failed;
   }
@@ -60,10 +61,23 @@ std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::strin
   });
   gauge("klock_job_late", "1 if the job has had no success within its --expect.",
         [](const JobStatus& job) { return job.state == JobState::late ? "1" : "0"; });
-  gauge("klock_job_failed", "1 if the job's last result is a failure that no success has followed.",
+  gauge("klock_job_failed",
+        "1 if the job's last result is a failure, or an item of its running batch has failed.",
         [](const JobStatus& job) { return job.has_failed ? "1" : "0"; });
   gauge("klock_job_paused", "1 if the job is paused.",
         [](const JobStatus& job) { return job.pause ? "1" : "0"; });
+  const auto batch_gauge = [&](const char* name, const char* help,
+                               std::size_t (*count_of)(const BatchStatus&)) {
+    gauge(name, help, [&](const JobStatus& job) {
+      return job.batch && job.batch->has_running_report() ? std::to_string(count_of(*job.batch)) : "";
+    });
+  };
+  batch_gauge("klock_batch_items", "The number of items of the running batch.",
+              [](const BatchStatus& batch) { return batch.counts->items; });
+  batch_gauge("klock_batch_items_done", "How many of those items are done.",
+              [](const BatchStatus& batch) { return batch.counts->done; });
+  batch_gauge("klock_batch_items_failed", "How many items have failed, and are not done yet.",
+              [](const BatchStatus& batch) { return batch.failed; });
   return text;
 }
 

@@ -3,6 +3,7 @@
 #include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
+#include "output/jobs/batch_text.hpp"
 #include "output/jobs/jobs.hpp"
 #include "output/message.hpp"
 #include "output/table.hpp"
@@ -19,6 +20,7 @@ namespace {
 constexpr std::size_t k_usual_columns = 80;
 constexpr std::size_t k_host_column = 3;
 constexpr std::size_t k_took_column = 4;
+constexpr std::size_t k_result_column = 5;
 
 // "today 03:00", "Jan 2 06:00", or only the date after half a year, as in ls(1).
 std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
@@ -49,6 +51,12 @@ std::string describe_job_run(const JobRun& run) {
          (run.held ? " after " + human_duration(*run.held) : "");
 }
 
+// nullptr if there is none to show.
+const JobRun* last_run_of(const JobStatus& job) {
+  if (job.batch && job.batch->left_call) return &*job.batch->left_call;
+  return job.runs.empty() ? nullptr : &job.runs.front();
+}
+
 TableRow job_row(const JobStatus& job) {
   TableRow row{escape_text(job.name),
                std::string(job_state_name(job.state)),
@@ -60,12 +68,13 @@ TableRow job_row(const JobStatus& job) {
                ""};
   for (const JobRun& run : job.runs) row.back().insert(0, run.succeeded ? "+" : "x");
   if (job.runs.empty()) row.back() = "-";
-  if (!job.current && job.runs.empty()) return row;
-  const JobRun& run = job.current ? *job.current : job.runs.front();
-  row[2] = day_and_time(run.start_ms, job.now_ms);
-  row[k_host_column] = escape_text(run.host.substr(0, run.host.find('.')), 64);
-  if (run.held) row[k_took_column] = human_duration(*run.held);
-  row[5] = escape_text(run.result, 64);
+  if (const JobRun* const run = job.current ? &*job.current : last_run_of(job)) {
+    row[2] = day_and_time(run->start_ms, job.now_ms);
+    row[k_host_column] = escape_text(run->host.substr(0, run->host.find('.')), 64);
+    if (run->held) row[k_took_column] = human_duration(*run->held);
+    row[k_result_column] = escape_text(run->result, 64);
+  }
+  if (job.batch && job.batch->has_running_report()) row[k_result_column] = done_of_items(*job.batch->counts);
   return row;
 }
 
@@ -83,6 +92,19 @@ std::vector<std::string> output_lines(const JobStatus& job) {
     line = escape_text(line, SIZE_MAX);
   }
   return lines;
+}
+
+std::vector<std::string> lines_below_row(const JobStatus& job) {
+  if (job.batch && !job.batch->failures.empty()) return failure_lines(*job.batch, k_most_failures);
+  if (job.batch && job.batch->is_mended) return {"its failed items have been done since"};
+  return output_lines(job);
+}
+
+// The end of the alert for a batch that is under way.
+std::string failed_items_of(const BatchStatus& batch) {
+  const std::string text =
+      std::to_string(batch.failed) + (batch.failed == 1 ? " item has" : " items have") + " failed";
+  return batch.failures.empty() ? text : text + ", the last " + failure_lines(batch, 1).front();
 }
 
 std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
@@ -119,7 +141,7 @@ std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std:
       lines[i].insert(state_at + rows[i][1].size(), "\033[0m").insert(state_at, colour_of(jobs[i - 1].state));
     text += lines[i] + "\n";
     if (with_output)
-      for (const std::string& line : output_lines(jobs[i - 1])) text += "    " + line + "\n";
+      for (const std::string& line : lines_below_row(jobs[i - 1])) text += "    " + line + "\n";
   }
   return text;
 }
@@ -132,7 +154,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
       continue;
     }
     const bool is_late = job.state == JobState::late;
-    if (!is_late && !(with_failed && job.has_failed && !job.pause)) continue;
+    if (!is_late && !(with_failed && job.has_failure() && !job.pause)) continue;
     const std::string what =
         (is_late ? "late: expected every " + human_duration(job.expect.value_or(Milliseconds())) + ","
                  : "failed:") +
@@ -142,13 +164,16 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
       last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);
     if (const auto output = output_lines(job); !output.empty())
       last += (job.current ? "; the failed run wrote: " : ": ") + output.back();
+    else if (job.batch && job.batch->is_under_way && job.batch->failed > 0)
+      last += (last.empty() ? "" : "; ") + failed_items_of(*job.batch);
     text += about(job.name, what, store, last) + "\n";
   }
   return text;
 }
 
 std::string last_run_line(const JobStatus& job) {
-  return job.runs.empty() ? "" : "  last run " + describe_job_run(job.runs.front()) + "\n";
+  const JobRun* const run = last_run_of(job);
+  return run == nullptr ? "" : "  last run " + describe_job_run(*run) + "\n";
 }
 
 std::string describe_running(const JobRun& run, const std::string& lock) {

@@ -4,6 +4,7 @@
 #include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
+#include "output/jobs/batch_text.hpp"
 #include "output/message.hpp"
 #include "util/text/wall_time.hpp"
 
@@ -15,13 +16,31 @@
 namespace klock {
 namespace {
 
-enum Column { c_name, c_mode, c_held, c_left, c_holder, c_waiters, c_message, k_columns };
-constexpr std::array<std::string_view, k_columns> k_heads{"NAME",   "MODE",    "HELD FOR", "LEFT",
-                                                          "HOLDER", "WAITERS", "MESSAGE"};
+enum Column {
+  c_name,
+  c_mode,
+  c_held,
+  c_left,
+  c_holder,
+  c_waiters,
+  c_done,
+  c_failed,
+  c_to_go,
+  c_bar,
+  c_message,
+  k_columns
+};
+constexpr std::array<std::string_view, k_columns> k_heads{"NAME",   "MODE",     "HELD FOR", "LEFT",
+                                                          "HOLDER", "WAITERS",  "DONE",     "FAILED",
+                                                          "TO GO",  "PROGRESS", "MESSAGE"};
 // The minimum width of each column, so that the layout does not jump as the times change every second.
-constexpr std::array<std::size_t, k_columns> k_min_widths{8, 9, 8, 6, 12, 7, 8};
+constexpr std::array<std::size_t, k_columns> k_min_widths{8, 9, 8, 6, 12, 7, 4, 6, 6, 8, 8};
+// These columns appear only if a row has something to show in them.
+constexpr std::array k_optional_columns{c_done, c_failed, c_to_go, c_bar, c_message};
 // The order in which columns are dropped when there is no room.
-constexpr std::array<Column, 6> k_drop_order{c_message, c_held, c_mode, c_left, c_waiters, c_holder};
+constexpr std::array k_drop_order{c_message, c_bar,  c_failed,  c_to_go, c_held,
+                                  c_mode,    c_left, c_waiters, c_done,  c_holder};
+constexpr std::size_t k_bar_cells = 10;
 constexpr std::size_t k_gap = 2;
 
 using Cells = std::array<std::string, k_columns>;
@@ -62,23 +81,32 @@ void add_holder(Cells& cells, const Holder& holder, bool held) {
   cells[c_message] = escape_text(holder.who.message, 500);
 }
 
-// Facts about the lock itself (name, mode, waiters) appear only in the first visible row of that lock.
-Cells cells_of(const WatchRow& row, bool first_of_lock) {
+void add_batch(Cells& cells, const BatchStatus* batch) {
+  if (batch == nullptr || !batch->has_running_report()) return;
+  cells[c_done] = done_of_items(*batch->counts);
+  if (batch->failed > 0) cells[c_failed] = std::to_string(batch->failed);
+  cells[c_to_go] = time_to_go(*batch->counts);
+  cells[c_bar] = progress_bar(*batch->counts, k_bar_cells);
+}
+
+// Facts about the lock itself (name, mode, waiters, batch) appear only in the first visible row of that lock.
+Cells cells_of(const WatchRow& row, bool first_of_lock, const Batches& batches) {
   const LockState& state = *row.state;
-  Cells cells{"", "", "-", "-", "-", "", ""};
+  Cells cells{"", "", "-", "-", "-"};
   if (first_of_lock) {
     cells[c_name] = escape_text(state.lock.name);
     cells[c_mode] = mode_cell(state);
     cells[c_waiters] = waiters_cell(state);
+    add_batch(cells, find_batch(batches, state.lock));
   }
   if (row.holder) add_holder(cells, *row.holder, state.occupancy == Occupancy::held);
   return cells;
 }
 
-std::vector<Cells> cells_of(std::span<const WatchRow> rows) {
+std::vector<Cells> cells_of(std::span<const WatchRow> rows, const Batches& batches) {
   std::vector<Cells> cells;
   for (std::size_t i = 0; i < rows.size(); ++i)
-    cells.push_back(cells_of(rows[i], i == 0 || rows[i].state != rows[i - 1].state));
+    cells.push_back(cells_of(rows[i], i == 0 || rows[i].state != rows[i - 1].state, batches));
   return cells;
 }
 
@@ -107,19 +135,22 @@ Widths widths_of(const std::vector<Cells>& table, std::size_t width) {
   Widths widths = k_min_widths;
   for (const Cells& cells : table)
     for (std::size_t i = 0; i < k_columns; ++i) widths[i] = std::max(widths[i], display_width(cells[i]));
-  if (std::all_of(table.begin(), table.end(), [](const Cells& cells) { return cells[c_message].empty(); }))
-    widths[c_message] = 0;
+  for (const Column column : k_optional_columns)
+    if (std::ranges::all_of(table, [=](const Cells& cells) { return cells[column].empty(); }))
+      widths[column] = 0;
   for (const Column column : k_drop_order) {
     const std::size_t sum = total(widths);
     if (sum <= width) break;
-    // The message column is narrowed or dropped first; other columns never shrink to make room for it.
-    const bool is_message = column == c_message;
-    const std::size_t give =
-        is_message ? spare(widths, c_message) : spare(widths, c_name) + spare(widths, c_holder);
+    // The message column is narrowed or dropped first; other columns never shrink to make room for it. The
+    // details of a batch take room only from the holders, so that the names of its items stay readable.
+    const bool is_detail = column == c_bar || column == c_failed || column == c_to_go;
+    const auto giver = column == c_message ? c_message : is_detail ? std::optional(c_holder) : std::nullopt;
+    if (is_detail && widths[column] == 0) continue;
+    const std::size_t give = giver ? spare(widths, *giver) : spare(widths, c_name) + spare(widths, c_holder);
     if (sum - width > give)
       widths[column] = 0;
-    else if (is_message)
-      widths[c_message] -= sum - width;
+    else if (giver)
+      widths[*giver] -= sum - width;
     else
       take_from_name_and_holder(widths, sum - width);
   }
@@ -190,9 +221,9 @@ FrameLine key_line(const WatchView& view, std::size_t shown, std::size_t all, st
   return {fit_to_width(text, width)};
 }
 
-void add_table(std::vector<FrameLine>& lines, std::span<const WatchRow> rows, bool with_head,
-               std::size_t width) {
-  const std::vector<Cells> table = cells_of(rows);
+void add_table(std::vector<FrameLine>& lines, std::span<const WatchRow> rows, const Batches& batches,
+               bool with_head, std::size_t width) {
+  const std::vector<Cells> table = cells_of(rows, batches);
   const Widths widths = widths_of(table, width);
   if (with_head) lines.push_back({head_text(widths, width), true});
   for (const Cells& cells : table) lines.push_back({row_text(cells, widths, width)});
@@ -212,7 +243,8 @@ WatchFrame watch_frame(const WatchPicture& picture, const WatchView& view, std::
   frame.reach = {room, rows.size() - std::min(room, rows.size())};
   frame.top = std::min(view.top, frame.reach.last);
   const std::size_t shown = std::min(room, rows.size() - frame.top);
-  if (room > 0) add_table(frame.lines, std::span(rows).subspan(frame.top, shown), with_head, width);
+  if (room > 0)
+    add_table(frame.lines, std::span(rows).subspan(frame.top, shown), picture.batches, with_head, width);
   frame.lines.resize(height);
   if (with_keys) frame.lines.back() = key_line(view, shown, rows.size(), frame.top, width);
   return frame;
@@ -220,7 +252,7 @@ WatchFrame watch_frame(const WatchPicture& picture, const WatchView& view, std::
 
 std::string watch_text(const WatchPicture& picture, const WatchView& view, std::size_t width) {
   std::vector<FrameLine> lines{top_line(picture, width)};
-  add_table(lines, watch_rows(picture.states, view), true, width);
+  add_table(lines, watch_rows(picture.states, view), picture.batches, true, width);
   std::string text;
   for (const FrameLine& line : lines) {
     const std::size_t end = line.text.find_last_not_of(' ');

@@ -2,6 +2,7 @@
 // Lays out the table of `klock watch` as lines of text that fit the screen.
 #pragma once
 
+#include "lease/jobs/batch_status.hpp"
 #include "lease/lock_state.hpp"
 #include "output/watch/watch_controls.hpp"
 
@@ -20,6 +21,7 @@ struct WatchPicture {
   std::int64_t failed_wall_ms = 0;  // since when the store has been unreachable; 0 while it is reachable
   std::string failure;              // why the store is unreachable
   std::string stale_reason = {};    // why the states may be out of date although the store answers
+  Batches batches = {};             // may be some seconds older than `states`
 };
 
 struct FrameLine {

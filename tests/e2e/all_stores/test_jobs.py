@@ -25,7 +25,7 @@ def test_each_kind_of_end_is_a_result(anywhere):
         assert anywhere.run("run", *words).status == status
     assert story(anywhere) == ["failed", "exit 0", "exit 3", "exit 127", "exit 126", "max-hold", "signal TERM"]
     job = jobs(anywhere)["n"]
-    assert list(job) == ["name", "state", "expect_ms", "last_success", "paused", "runs"]
+    assert list(job) == ["name", "state", "expect_ms", "last_success", "paused", "runs", "batch"] and job["batch"] is None
     assert list(job["runs"][0]) == ["start", "host", "user", "held_ms", "succeeded", "result", "output"]
     assert (job["expect_ms"], job["paused"], job["runs"][0]["host"]) == (None, None, os.uname().nodename)
     assert job["runs"][1]["held_ms"] >= 50 and job["runs"][-1]["start"] <= job["last_success"] <= job["runs"][-2]["start"]

@@ -27,9 +27,14 @@ def beside(*releases):
     return pytest.mark.parametrize("release, kind", cases)
 
 
+def without_batch(found):
+    """The jobs with the fields that 0.5.0 has."""
+    return {name: {field: value for field, value in job.items() if field != "batch"} for name, job in found.items()}
+
+
 def without_output(found):
     """The jobs with the fields that 0.3.0 has."""
-    return {name: {**job, "runs": [{**run, "output": None} for run in job["runs"]]} for name, job in found.items()}
+    return {name: {**job, "runs": [{**run, "output": None} for run in job["runs"]]} for name, job in without_batch(found).items()}
 
 
 beside_each = beside(*RELEASES)
@@ -349,6 +354,31 @@ def test_the_marks_of_versions_count_for_the_other_version_and_are_cleared_by_it
 
 
 @beside(*since(V0_4))
+def test_a_release_shares_a_batch_with_reports_looks_at_it_and_ends_them_by_its_success(store, old):
+    work = ["-c", "case $KLOCK_ITEM in broken) exit 3;; a|b) " + each.GATED + "; esac"]
+    ours = each.await_output(each.start(store, ["broken", "a", *range(20), "b"], *work), "a")
+    theirs = each.await_output(each.start(old, ["broken", "a", *range(20), "b"], *work), "b")
+    wait_until(lambda: (store.state("n")["batch"] or {}).get("done") == 20, timeout=40, what="its marks are counted", pause=0.2)
+    assert len(old.state("n")["holders"]) == 2 and story(old) == ["running"]
+    for words in ["status", "n"], ["list"], ["watch", "--once"], ["jobs", "--failed"], ["stats"], ["log"]:
+        done = old.run(*words)
+        assert (done.status, done.err) == (0, ""), words
+    store.let("a")
+    old.let("b")
+    assert (ours.wait(), theirs.wait()) == (123, 123) and story(old) == ["failed", "exit 123", "exit 123"]
+    assert jobs(old) == without_batch(jobs(store)) and "'broken' has failed: exit 3" in old.run("jobs", "--failed").out
+    assert [failure["item"] for failure in store.state("n")["batch"]["failures"]] == ["broken"]
+    assert each.run(old, ["broken"], "true").status == 0 and store.state("n")["batch"] is None
+
+
+@beside(*since(V0_4))
+def test_the_reports_of_a_job_that_a_release_has_forgotten_do_not_come_back(store, old):
+    assert each.run(store, "a", "false").status == 123 and old.run("jobs", "--forget", "n").status == 0
+    assert store.state("n")["batch"] is None
+    assert old.run("run", "n", "false").status == 1 and store.state("n")["batch"] is None
+
+
+@beside(*since(V0_4))
 def test_every_kind_of_line_in_a_record_means_the_same_to_the_other_version(both):
     one, other = both
     assert one.run("run", "--output", "log", "m", "-c", "echo full; exit 3").status == 3
@@ -357,7 +387,7 @@ def test_every_kind_of_line_in_a_record_means_the_same_to_the_other_version(both
     assert " running " in one.run("run", "n", one.path, "run", "--job", "m", "n", other.path, "jobs", "m").out
     pause(one, "m")
     assert one.run("run", "--expect", "1h", "m", "true").status == 75 and jobs(other)["m"]["expect_ms"] == 3600000
-    assert story(other, "m") == ["paused", "exit 3", "exit 0"] and jobs(other) == jobs(one)
+    assert story(other, "m") == ["paused", "exit 3", "exit 0"] and without_batch(jobs(other)) == without_batch(jobs(one))
 
 
 @beside(*since(V0_4))

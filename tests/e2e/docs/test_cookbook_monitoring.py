@@ -4,7 +4,9 @@ import json
 import subprocess
 import time
 
+from support import each
 from support.cookbook import Kitchen, blocks, cron_command, inline_commands, sections
+from support.proc import wait_until
 
 JOB, PROBE, EXPORT, RULES = blocks("Alert on a missed job")
 
@@ -79,3 +81,26 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
     assert [kitchen.shell(forget.replace("report", name)).status for name in ("broken", "backup:db1")] == [0, 0]
     assert cron(kitchen, PROBE).status == 0
     assert not kitchen.left_out("Alert on a missed job")
+
+
+def test_the_rule_for_a_batch_fires_only_after_half_an_hour_without_progress(on_redis, tmp_path):
+    each.start(on_redis, [".", "a", "b"], "-c", each.GATED)
+    wait_until(lambda: on_redis.state("n")["batch"], timeout=20, what="the call has a report")
+    metrics = on_redis.run("jobs", "--prometheus").out
+    promtool("check", "metrics", input=metrics)
+    series = dict(line.rsplit(" ", 1) for line in metrics.splitlines() if line.startswith("klock_batch_"))
+    assert list(series.values()) == ["3", "1", "0"]
+    items, done, _ = series
+
+    def scene(values, **alerts):
+        return {"interval": "5m", "input_series": [{"series": items, "values": "100x24"}, {"series": done, "values": values}],
+                "promql_expr_test": [{"expr": 'count by (name) (ALERTS{alertname="KlockBatchStalled",alertstate="firing"})',
+                                      "eval_time": at.removeprefix("at"),
+                                      "exp_samples": [{"labels": '{name="n"}', "value": 1}] if fires else []}
+                                     for at, fires in alerts.items()]}
+
+    tests = [scene("1+1x4 5x20", at40m=False, at60m=True), scene("0x24", at25m=False, at40m=True),
+             scene("1+1x24", at60m=False), scene("100x24", at60m=False), scene("1x8 stale", at40m=True, at60m=False)]
+    (tmp_path / "rules.yml").write_text(RULES)
+    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5m", "tests": tests}))
+    promtool("test", "rules", "tests.yml", cwd=tmp_path)

@@ -189,5 +189,17 @@ TEST_F(WatchFrames, VeryManyLocksCostLittle) {
   EXPECT_LT(BootClock::now() - begun, 2s * test::slow_factor());
 }
 
+TEST_F(WatchFrames, TheDetailsOfABatchGiveWayToTheNamesAndAgesOfItsItems) {
+  add("load").mode = Mode::shared;
+  add("load:in/a.csv");
+  picture.batches["klock:load"] = {
+      .counts = BatchCounts{2000, 1204, 250s}, .failed = 2, .done_by_call = {{"0123456789ab", 1}}};
+  EXPECT_NE(watch_text(picture, {}, 200).find("1204/2000  2       4m10s   [######....]"), std::string::npos);
+  const std::string narrow = watch_text(picture, {}, 80);
+  for (const char* shown : {"1204/2000", "load:in/a.csv", "HELD FOR"})
+    EXPECT_NE(narrow.find(shown), std::string::npos) << narrow;
+  EXPECT_EQ(narrow.find("PROGRESS"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace klock

@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: MIT
+#include "app/reports/batch_lookup.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_failures_per_request = 1000;
+
+// A job with reports, and what remains of their failures.
+struct ReportedJob {
+  JobStatus* job;
+  BatchReports reports;
+  std::vector<ItemFailure> failures = {};
+};
+
+Result<std::vector<ReportedJob>> read_reports(const Context& context, const std::vector<JobStatus*>& jobs,
+                                              Interrupt interrupt) {
+  std::vector<ReportedJob> found;
+  ReportStore* const store = context.store->facets().reports;
+  if (store == nullptr || jobs.empty()) return found;
+  std::vector<ReportName> names;
+  std::vector<std::size_t> counts;
+  for (const JobStatus* job : jobs) {
+    const std::vector<ReportName> own = report_names(job->lock, job->holders);
+    names.insert(names.end(), own.begin(), own.end());
+    counts.push_back(own.size());
+  }
+  const auto stored = store->read_reports(names, context.deadline(), interrupt);
+  if (!stored && stored.error().kind == ErrorKind::refused) return found;
+  KLOCK_CHECK(stored);
+  std::span<const StoredReport> rest = *stored;
+  for (std::size_t i = 0; i < jobs.size(); rest = rest.subspan(counts[i++])) {
+    BatchReports reports = parse_reports(jobs[i]->lock, jobs[i]->holders, rest.first(counts[i]));
+    if (!reports.running.empty() || !reports.last.empty()) found.push_back({jobs[i], std::move(reports)});
+  }
+  return found;
+}
+
+// Without the right to read the marks, the failures stay as their calls know them.
+Result<std::vector<bool>> marks_of_failures(const Context& context, const std::vector<ReportedJob>& found,
+                                            Interrupt interrupt) {
+  std::vector<MarkerName> markers;
+  for (const auto& [job, reports, failures] : found)
+    for (const ItemFailure& failure : failures)
+      markers.push_back(
+          {{failure.lock, job->lock.key + failure.lock.substr(job->lock.name.size())}, failure.key});
+  std::vector<bool> marked;
+  while (marked.size() < markers.size()) {
+    const auto rest = std::span(markers).subspan(marked.size());
+    const auto some = rest.first(std::min(rest.size(), k_failures_per_request));
+    auto read = context.store->facets().markers->are_marked({some.begin(), some.end()}, context.deadline(),
+                                                            interrupt);
+    if (!read && read.error().kind == ErrorKind::refused) read = std::vector<bool>(some.size());
+    KLOCK_CHECK(read);
+    marked.insert(marked.end(), read->begin(), read->end());
+  }
+  return marked;
+}
+
+Status combine_reports(const Context& context, std::vector<ReportedJob>& found, Interrupt interrupt) {
+  for (auto& [job, reports, failures] : found) {
+    drop_outdated(reports, *job);
+    failures = distinct_failures(reports);
+  }
+  KLOCK_TRY(marked, marks_of_failures(context, found, interrupt));
+  auto is_marked = marked.begin();
+  for (auto& [job, reports, failures] : found) {
+    std::vector<ItemFailure> undone;
+    for (ItemFailure& failure : failures)
+      if (!*is_marked++) undone.push_back(std::move(failure));
+    job->batch = batch_status(reports, std::move(undone), *job);
+  }
+  return {};
+}
+
+// Only a job's record tells whether its last reports count. A reader of Redis may have the right to read all
+// records, but not a single one.
+Status add_records(const Context& context, const std::vector<ReportedJob>& found, Interrupt interrupt) {
+  if (std::ranges::all_of(found, [](const ReportedJob& one) { return one.reports.last.empty(); })) return {};
+  JobStore& store = *context.store->facets().jobs;
+  const auto is_refused = [](const auto& read) { return !read && read.error().kind == ErrorKind::refused; };
+  const std::string only = found.size() == 1 ? found.front().job->lock.name : "";
+  auto stored = store.read_jobs(only, context.deadline(), interrupt);
+  if (is_refused(stored) && !only.empty()) stored = store.read_jobs({}, context.deadline(), interrupt);
+  if (is_refused(stored)) return {};
+  KLOCK_CHECK(stored);
+  for (const ReportedJob& one : found) {
+    JobStatus job = job_status(parse_job(stored->records[one.job->lock.name]), {}, {}, stored->now_ms);
+    job.lock = one.job->lock;
+    *one.job = std::move(job);
+  }
+  return {};
+}
+
+}  // namespace
+
+Status add_batches(const Context& context, std::vector<JobStatus>& jobs) {
+  std::vector<JobStatus*> wanted;
+  for (JobStatus& job : jobs)
+    if (!job.holders.empty() || !job.ends_with_success) wanted.push_back(&job);
+  KLOCK_TRY(found, read_reports(context, wanted, {}));
+  return combine_reports(context, found, {});
+}
+
+Result<Batches> batches_of(const Context& context, const std::vector<LockState>& states,
+                           Interrupt interrupt) {
+  std::vector<JobStatus> jobs;
+  for (const LockState& state : states)
+    if (state.occupancy != Occupancy::held || state.mode != Mode::exclusive)
+      jobs.push_back({.name = {}, .lock = state.lock, .holders = state.holders});
+  std::vector<JobStatus*> wanted;
+  for (JobStatus& job : jobs) wanted.push_back(&job);
+  KLOCK_TRY(found, read_reports(context, wanted, interrupt));
+  KLOCK_CHECK(add_records(context, found, interrupt));
+  KLOCK_CHECK(combine_reports(context, found, interrupt));
+  Batches batches;
+  for (JobStatus& job : jobs)
+    if (job.batch) batches.emplace(job.lock.key, *std::move(job.batch));
+  return batches;
+}
+
+void tell_of_unread_reports(const Context& context, const std::string& subject, const Error& error) {
+  context.tell(subject, "warning: the progress and the failed items of batches are left out: " + error.what,
+               "ask again");
+}
+
+void forget_reports(const Context& context, const LockName& job) {
+  const Facets store = context.store->facets();
+  if (store.reports == nullptr) return;
+  std::vector<ReportName> names = report_names(job, {});
+  StoredJobs stored = store.jobs->read_jobs(job.name, context.deadline(), {}).value_or(StoredJobs{});
+  for (const JobRun& run : parse_job(stored.records[job.name]).open)
+    if (report_life(run.hold)) names.push_back({job, run.hold});
+  static_cast<void>(store.reports->remove_reports(names, context.deadline()));
+}
+
+}  // namespace klock

@@ -120,7 +120,11 @@ void Schedule::on_states(const std::vector<ItemState>& states, std::optional<std
   // of our inspections, and the choice is among the items behind those.
   window_ = std::clamp(2 * (pending.empty() ? window_ : choices_), k_least_window, k_items_per_request);
   note_end_of_own_items(now);
-  note_counts(false, now);
+  // A later pass that has covered every item without a mark is as good as a recount.
+  const bool has_covered_all = !is_first_pass_ && queue_.empty() && tally_.count(Tally::State::failed) == 0 &&
+                               tally_.count(Tally::State::left) == passed_over_.size();
+  if (has_covered_all) put_off_recount(now);
+  note_counts(has_covered_all, now);
 }
 
 std::string_view Schedule::start(const std::function<std::uint64_t(std::uint64_t)>& choose) {

@@ -116,7 +116,6 @@ TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
   schedule.next_pass({});
   const Instant answered = Instant() + std::chrono::seconds(3);
   schedule.on_states({ItemState::running}, 2, answered);
-  schedule.put_off_recount(answered);
   EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
 }
 
@@ -306,6 +305,20 @@ TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
   schedule.abort();
   EXPECT_EQ(schedule.next_step(later).kind, Schedule::Step::Kind::wait);
   EXPECT_EQ(schedule.next_step(later).until, k_never);
+}
+
+TEST(Schedule, ACallThatPollsAllItsOpenItemsNeedsNoRecountUnlessAnItemIsPaused) {
+  for (const ItemState second : {ItemState::done, ItemState::paused}) {
+    const Items items = items_of_letters("ab");
+    Schedule schedule(items, 1, std::nullopt);
+    schedule.on_marks({false, false}, {});
+    schedule.on_states({ItemState::running, second}, 2, {});
+    const Instant later(std::chrono::seconds(9));
+    schedule.next_pass(later);
+    schedule.on_states({ItemState::running}, 2, later);
+    EXPECT_EQ(schedule.next_step(later).kind,
+              second == ItemState::done ? Schedule::Step::Kind::wait : Schedule::Step::Kind::recount);
+  }
 }
 
 TEST(ProgressText, TheTimeToGoIsRoundedUpToSeconds) {

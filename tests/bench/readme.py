@@ -109,6 +109,7 @@ FIGURES = {
     "the same, four calls": Figure("calls-near", "^klock", "calls: 4", " s"),
     "the same, twenty calls": Figure("calls-near", "^klock", "calls: 20", " s"),
     "PostgreSQL: most connections of those four calls": Figure("calls-connections", "", "connections"),
+    "the time to go of four such calls on 800 items, the worst error": Figure("calls-to-go", "", "worst error, %", " %"),
     "200 items of `true` on a Redis 100 ms away, one call": Figure("calls-distant", "^klock", "1 call, s", " s"),
     "the rate of four calls there": Figure("calls-distant", "^klock", "4 calls, x", " x one call"),
     "the rate of twenty calls there": Figure("calls-distant", "^klock", "20 calls, x", " x one call"),

@@ -3,8 +3,10 @@
 import contextlib
 import heapq
 import itertools
+import json
 import random
 import statistics
+import subprocess
 import time
 
 from each_items import highest, median_ratio, seconds, start, urls_of
@@ -45,6 +47,24 @@ def near_calls(bench: Bench, report: Report, urls: dict[str, str], database: Pos
     started = [start(bench, count, *line) for _ in range(4)]
     report.add("calls-connections", "four such calls", ["store", "connections"],
                [["PostgreSQL", highest(started, lambda: int(database.psql(SESSIONS)))]])
+
+
+def time_to_go(bench: Bench, report: Report, urls: dict[str, str]) -> None:
+    """The last tenth is left out, because there a second is more than a quarter of the truth."""
+    count, rows = 160 if bench.quick else 800, []
+    for store, url in urls.items():
+        line, begun, told = call(bench.klock, url), time.monotonic(), []
+        started = [start(bench, count, *line, "-P2", "-c", "sleep 0.5") for _ in range(4)]
+        while any(one.poll() is None for one in started):
+            status = subprocess.run([bench.klock, "status", "--json", "--url", url, line[-1]], capture_output=True, env=bench.env, check=False)
+            batch = json.loads(status.stdout)[0]["batch"]
+            told.append((time.monotonic() - begun, (batch and batch["remaining_ms"] or 0) / 1000))
+            time.sleep(0.2)
+        whole = time.monotonic() - begun
+        ratios = [remaining / (whole - at) for at, remaining in told if whole / 3 <= at <= whole * 0.9]
+        rows.append([store, min(ratios), max(ratios), 100 * max(abs(ratio - 1) for ratio in ratios)])
+    report.add("calls-to-go", f"the time to go of four calls with -P 2 on {count} items of 0.5 s, against the truth",
+               ["store", "least, x", "most, x", "worst error, %"], rows)
 
 
 def scripts(bench: Bench) -> int:
@@ -118,6 +138,7 @@ def several_calls(bench: Bench, report: Report) -> None:
         if FORMER in bench.binaries:
             lone_call(bench, report, urls)
         near_calls(bench, report, urls, database)
+        time_to_go(bench, report, urls)
         distant_calls(bench, report)
         crowded_calls(bench, report, database)
         idle_calls(bench, report, database)

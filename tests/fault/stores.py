@@ -79,8 +79,8 @@ class Local(Store):
         return f"local:{self._locks}"
 
     def leftovers(self):
-        """A mark whose writer was killed has its temporary name until it expires."""
-        return [name for name in lock_files(self._locks) if not name.endswith((".last", ".once")) and not name.startswith(".mark-")]
+        """A mark whose writer was killed has its temporary name until it expires. Reports of batches expire too."""
+        return [name for name in lock_files(self._locks) if not name.endswith((".last", ".once", ".report")) and not name.startswith(".mark-")]
 
 
 def left_in(client):

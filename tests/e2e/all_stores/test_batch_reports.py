@@ -174,7 +174,8 @@ def test_a_terminal_gets_a_bar_and_only_the_five_oldest_running_items(on_local):
 @pytest.mark.deep
 def test_the_time_to_go_ends_after_a_minute_without_a_mark_though_the_call_is_frozen(on_local):
     begun = time.monotonic()
-    call = await_output(each.start(on_local, [*"abc", "slow", "d"], *WORK), ["slow"])
+    # In our process group, the frozen call would get SIGHUP if the shell that has started the tests ends.
+    call = await_output(each.start(on_local, [*"abc", "slow", "d"], *WORK, start_new_session=True), ["slow"])
     await_counts(on_local, 3, 5, 0)
     call.send(signal.SIGSTOP)
     assert batch(on_local)["remaining_ms"] is not None

@@ -366,7 +366,7 @@ def test_a_release_shares_a_batch_with_reports_looks_at_it_and_ends_them_by_its_
     store.let("a")
     old.let("b")
     assert (ours.wait(), theirs.wait()) == (123, 123) and story(old) == ["failed", "exit 123", "exit 123"]
-    assert jobs(old) == without_batch(jobs(store)) and "'broken' has failed: exit 3" in old.run("jobs", "--failed").out
+    assert jobs(old) == without_batch(jobs(store)) and old.run("jobs", "--failed", "--names").out == "n\n"
     assert [failure["item"] for failure in store.state("n")["batch"]["failures"]] == ["broken"]
     assert each.run(old, ["broken"], "true").status == 0 and store.state("n")["batch"] is None
 

@@ -4,7 +4,6 @@
 #include "app/each/line_warnings.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
-#include "app/jobs/job_writer.hpp"
 #include "app/reports/reporter.hpp"
 #include "app/run/run.hpp"
 #include "commands/commands.hpp"
@@ -46,9 +45,7 @@ void end_call(Run& run, Work& work, Reporter& reporter, std::optional<BatchRepor
     last->estimate.reset();
     last->only_left = !work.has_result;
   }
-  const bool may_be_away = run.locks->first().lost || work.is_signalled;
-  const Duration time =
-      std::min(run.settings.store_timeout.value, may_be_away ? JobWriter::k_brief : Duration::max());
+  const Duration time = time_to_record_work(run, work);
   const bool is_early =
       result_of(work.end) != RunResult::succeeded && run.locks->deadline() - BootClock::now() > time * 3 / 2;
   if (is_early) reporter.finish(last, BootClock::now() + time);

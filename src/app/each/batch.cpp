@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/batch.hpp"
 
-#include <algorithm>
-
 namespace klock {
 namespace {
 
@@ -42,10 +40,6 @@ Batch::Batch(const EachRequest& line, ItemNames item_names, Items list)
   if (!request.changed) return;
   files_.reserve(items.size());
   for (const std::string_view item : items) files_.push_back(cached_file_state(item));
-}
-
-std::size_t Batch::position_of(std::string_view item) const {
-  return static_cast<std::size_t>(std::ranges::lower_bound(items, item, is_earlier_item) - items.begin());
 }
 
 const FileState* Batch::file_of(std::string_view item) const {

@@ -17,7 +17,7 @@ struct Batch {
   const std::string& round() const { return key_; }  // with which the key of each mark begins
 
   // Precondition of these functions: `item` is an element of `items`, and not a copy of its text.
-  std::size_t position_of(std::string_view item) const;
+  std::size_t position_of(std::string_view item) const { return position_in(items, item); }
   // The item's file as it was at the start; nullptr without --changed.
   const FileState* file_of(std::string_view item) const;
   // The key of the item's mark. With --changed, only an item that is a regular file has a key.

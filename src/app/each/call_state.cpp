@@ -4,18 +4,13 @@
 #include "lease/jobs/job_line.hpp"
 #include "output/escape.hpp"
 #include "output/message.hpp"
+#include "util/text/text_field.hpp"
 #include "util/text/unicode.hpp"
 
 #include <algorithm>
 
 namespace klock {
 namespace {
-
-template <std::size_t size>
-void put_text(std::array<char, size>& field, const std::string& text) {
-  field = {};
-  text.copy(field.data(), size - 1);
-}
 
 // Drops whole lines until the record of the job has room for the rest.
 std::string with_last_line(std::string lines, const std::string& message) {

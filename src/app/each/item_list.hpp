@@ -4,6 +4,8 @@
 
 #include "util/result.hpp"
 
+#include <algorithm>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,6 +21,11 @@ using Items = std::vector<std::string_view>;
 // The items of a list are views into one text, so their addresses have the order of the list.
 inline bool is_earlier_item(std::string_view one, std::string_view other) {
   return one.data() < other.data();
+}
+
+// Precondition: `item` is an element of `items`, and not a copy of its text.
+inline std::size_t position_in(std::span<const std::string_view> items, std::string_view item) {
+  return static_cast<std::size_t>(std::ranges::lower_bound(items, item, is_earlier_item) - items.begin());
 }
 
 // Blocks until the end of `fd`, without a deadline. Errors: bad_input; usage for a terminal.

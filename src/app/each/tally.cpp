@@ -10,17 +10,13 @@ Tally::Tally(std::span<const std::string_view> items) : items_(items), states_(i
   counts_.at(static_cast<std::size_t>(State::left)) = items.size();
 }
 
-std::size_t Tally::position_of(std::string_view item) const {
-  return static_cast<std::size_t>(std::ranges::lower_bound(items_, item, is_earlier_item) - items_.begin());
-}
-
 // The worker tells of the mark of a running item.
 bool Tally::lacks_mark(std::size_t position) const {
   return states_[position] == State::left || states_[position] == State::failed;
 }
 
 void Tally::set(std::string_view item, State state) {
-  const std::size_t position = position_of(item);
+  const std::size_t position = position_in(items_, item);
   if (state == State::running) last_start_ = position;
   set_at(position, state);
 }

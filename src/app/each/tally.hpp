@@ -26,7 +26,7 @@ class Tally {
   explicit Tally(std::span<const std::string_view> items);
 
   // Precondition of these two: `item` is an element of the list, and not a copy of its text.
-  State state_of(std::string_view item) const { return states_[position_of(item)]; }
+  State state_of(std::string_view item) const { return states_[position_in(items_, item)]; }
   void set(std::string_view item, State state);
   std::size_t count(State state) const { return counts_.at(static_cast<std::size_t>(state)); }
 
@@ -43,7 +43,6 @@ class Tally {
  private:
   enum class Part { front, turn, all };
 
-  std::size_t position_of(std::string_view item) const;
   bool lacks_mark(std::size_t position) const;
   void set_at(std::size_t position, State state);
   void begin(Part part, std::size_t position);

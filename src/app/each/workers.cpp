@@ -5,6 +5,7 @@
 #include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
+#include "util/text/text_field.hpp"
 
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -28,14 +29,11 @@ struct WorkerReport {
 
 WorkerReport report_of(const ItemResult& result) {
   WorkerReport report{result.end};
-  const auto put = [](WorkerReport::Text& field, const std::string& text) {
-    text.copy(field.data(), field.size() - 1);
-  };
-  put(report.cause, result.cause);
+  put_text(report.cause, result.cause);
   if (!result.error) return report;
   report.error = result.error->kind;
-  put(report.what, result.error->what);
-  put(report.hint, result.error->hint);
+  put_text(report.what, result.error->what);
+  put_text(report.hint, result.error->hint);
   return report;
 }
 

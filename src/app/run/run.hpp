@@ -107,6 +107,10 @@ void release_locks(Run& run, Work& work);
 // Decides the outcome and the exit status, and prints what the user has to know.
 void report_work(Run& run, const Work& work);
 
+// How long a request that only records the end of `work` may take. After a loss or a signal the store may be
+// away, so that time is short.
+Duration time_to_record_work(Run& run, const Work& work);
+
 // The steps call these functions to complete the job's record. Each is best effort; see JobWriter.
 void record_failed_start(const Run& run);                // once the outcome says why plan_run() has failed
 void record_joined_start(Run& run, const Lease& lease);  // `lease` is that of NAME

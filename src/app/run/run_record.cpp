@@ -117,13 +117,15 @@ void record_in_guard(const Run& run, bool started) {
   writer.append(claim.job->name, job_line(end));
 }
 
+Duration time_to_record_work(Run& run, const Work& work) {
+  const bool may_be_away = run.locks->first().lost || work.is_signalled;
+  return std::min(run.settings.store_timeout.value, may_be_away ? JobWriter::k_brief : Duration::max());
+}
+
 void record_work(Run& run, const Work& work) {
   const Claim& claim = run.plan.claims.front();
-  if (is_unseen(run, work)) {
-    const bool may_be_away = run.locks->first().lost || work.is_signalled;
-    JobWriter(run.context(), may_be_away ? JobWriter::k_brief : Duration::max())
-        .append(claim.job->name, line_of_work(run, work));
-  }
+  if (is_unseen(run, work))
+    JobWriter(run.context(), time_to_record_work(run, work)).append(claim.job->name, line_of_work(run, work));
   const RunReport& report = run.outcome.report;
   if (report.exit_status == 0 || report.outcome == Outcome::skipped ||
       (run.locks->lease().joined && !run.has_joined_start))

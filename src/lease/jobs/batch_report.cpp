@@ -17,7 +17,6 @@ constexpr Milliseconds k_running_report_life = std::chrono::hours(1);
 // With its escapes, such a text still fits into what StoredJson reads.
 constexpr std::size_t k_longest_failure_text = 1360;
 constexpr std::size_t k_longest_report_name = 255;
-constexpr std::int64_t k_latest_report_time = std::int64_t{1} << 47;  // keeps untrusted sums in range
 
 std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
   JsonText json;
@@ -43,7 +42,7 @@ std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
 }
 
 std::int64_t report_time(const StoredJson& json, const char* member) {
-  return std::min(json.number(member), k_latest_report_time);
+  return std::min(json.number(member), k_latest_job_time);
 }
 
 }  // namespace

@@ -34,6 +34,7 @@ struct BatchStatus {
   bool is_mended = false;  // items have failed in the job's last run, and all of them have been done since
 
   bool has_running_report() const { return !done_by_call.empty(); }
+  bool runs_with_failure() const { return is_under_way && failed > 0; }
 };
 
 using Batches = std::map<std::string, BatchStatus>;  // by the keys of their locks

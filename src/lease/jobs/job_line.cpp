@@ -12,7 +12,6 @@ namespace {
 constexpr std::size_t k_longest_job_reason = 40;
 constexpr std::size_t k_most_output_bytes = 1000;
 constexpr std::size_t k_most_output_lines = 10;
-constexpr std::int64_t k_latest_job_time = std::int64_t{1} << 47;  // keeps sums of untrusted times in range
 constexpr std::string_view k_output_suffix = ".output";
 
 std::optional<Milliseconds> time_in_field(std::string_view field) {

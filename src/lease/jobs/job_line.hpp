@@ -27,6 +27,9 @@ namespace klock {
 // The reason for the end of a hold after a skip by --unless. Its first 40 characters must not change.
 inline constexpr char k_unless_reason[] = "the check of --unless says that the work is done";
 
+// This bound on stored times, in milliseconds, keeps sums of untrusted times in range.
+inline constexpr std::int64_t k_latest_job_time = std::int64_t{1} << 47;
+
 // Percent-encodes all but printable ASCII, for a field or a stored name. job_text() is the inverse.
 std::string job_field(std::string_view text);
 std::string job_text(std::string_view field);

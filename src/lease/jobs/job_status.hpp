@@ -30,7 +30,7 @@ struct JobStatus {
   std::optional<BatchStatus> batch = {};  // only app/reports sets it
 
   // Whether `jobs --failed` shows the job.
-  bool has_failure() const { return has_failed || (batch && batch->is_under_way && batch->failed > 0); }
+  bool has_failure() const { return has_failed || (batch && batch->runs_with_failure()); }
 };
 
 // `dead` has the ids of the open runs whose holds have ended. Those runs have failed.

@@ -164,7 +164,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
       last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);
     if (const auto output = output_lines(job); !output.empty())
       last += (job.current ? "; the failed run wrote: " : ": ") + output.back();
-    else if (job.batch && job.batch->is_under_way && job.batch->failed > 0)
+    else if (job.batch && job.batch->runs_with_failure())
       last += (last.empty() ? "" : "; ") + failed_items_of(*job.batch);
     text += about(job.name, what, store, last) + "\n";
   }

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: MIT
+#include "app/stop/hold_watch.hpp"
+
+#include "flock/file_name.hpp"
+#include "holder/identity.hpp"
+#include "output/escape.hpp"
+#include "util/backoff.hpp"
+
+#include <algorithm>
+#include <map>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_first_watch_pause = Milliseconds(20);
+constexpr Duration k_longest_watch_pause = Milliseconds(250);
+constexpr Duration k_log_delay = std::chrono::seconds(1);
+
+}  // namespace
+
+HoldWatch::HoldWatch(const Context& context, LockName lock, std::vector<Holder> holders, Instant seen_at)
+    : context_(context), lock_(std::move(lock)) {
+  for (Holder& holder : holders) {
+    if (holder.held) seen_wall_ms_ = std::min(seen_wall_ms_, holder.since_wall_ms + holder.held->count());
+    holds_.push_back({std::move(holder), seen_at});
+  }
+}
+
+bool HoldWatch::are_all_over() const {
+  return std::ranges::all_of(holds_, &WatchedHold::is_over);
+}
+
+Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standing) {
+  const auto& patience = context_.settings.wait.value;
+  const Instant limit = patience ? begun_ + *patience : k_never;
+  // Reading many holders is costly, so they first get as much time to end as it took to read and ask them.
+  if (holds_.size() > 1)
+    sleep_until(std::min(limit, begun_ + std::min(begun_ - holds_.front().seen_at, k_longest_watch_pause)),
+                {});
+  for (Backoff pauses(k_first_watch_pause, k_longest_watch_pause); !are_all_over();) {
+    const Instant sent = BootClock::now();
+    const auto state = context_.store->inspect(lock_, context_.deadline(), {});
+    const bool is_late = BootClock::now() >= limit;
+    if (!state && (is_late || !is_transient(state.error().kind))) return Unexpected(state.error());
+    if (state) update(*state, sent);
+    for (const WatchedHold& hold : holds_)
+      if (state && !hold.is_over) on_standing(hold);
+    if (is_late || are_all_over()) break;
+    // Most stops are over at once, and must not have to log in to a full server again.
+    const Instant earliest =
+        waited() >= k_quick_hold_wait ? connection_.rest(context_.deadline(), {}) : Instant();
+    sleep_until(std::min(limit, std::max(earliest, BootClock::now() + pauses.next())), {});
+  }
+  await_log();
+  return {};
+}
+
+void HoldWatch::update(const LockState& state, Instant sent) {
+  std::map<std::uint64_t, const Holder*> by_fence;
+  std::map<std::string, const Holder*> by_id;
+  for (const Holder& now : state.holders) {
+    if (now.cooldown) continue;
+    by_fence.emplace(now.fence, &now);
+    by_id.emplace(now.id, &now);
+  }
+  for (WatchedHold& hold : holds_) {
+    if (hold.is_over) continue;
+    Holder& holder = hold.holder;
+    // Holds are matched by fence, because a hold that is left to another user's run takes that run's id. A
+    // grant has no fence yet, so it is matched by id.
+    if (const Holder* const found = holder.fence == 0 ? by_id[holder.id] : by_fence[holder.fence]) {
+      const std::string id = holder.id;
+      holder = *found;
+      holder.id = id;
+      hold.seen_at = sent;
+    } else {
+      hold.is_over = true;
+      hold.may_have_expired = holder.expires_in && BootClock::now() >= hold.seen_at + *holder.expires_in;
+    }
+  }
+}
+
+// Whether the hold was gone before the end of its lease, and the log does not show why.
+bool HoldWatch::has_vanished(const WatchedHold& hold) const {
+  const Holder& holder = hold.holder;
+  const bool logs_its_end = holder.expires_in && holder.fence != 0 && holder.who.pid > 0;
+  return has_log_ && logs_its_end && hold.is_over && !hold.may_have_expired && !hold.end;
+}
+
+// On a Cluster and without scripts, a holder logs its release a moment after the release.
+void HoldWatch::await_log() {
+  const Instant limit = BootClock::now() + k_log_delay;
+  const auto is_missing = [this](const WatchedHold& hold) { return has_vanished(hold); };
+  for (Backoff pauses(k_first_watch_pause, k_longest_watch_pause);;) {
+    read_log();
+    if (std::ranges::none_of(holds_, is_missing) || BootClock::now() >= limit) return;
+    sleep_until(BootClock::now() + pauses.next(), {});
+  }
+}
+
+// Sets `end` and `warning` of the holds, if the log can be read.
+void HoldWatch::read_log() {
+  if (seen_wall_ms_ == INT64_MAX) return;
+  const auto page = context_.store->history().events({seen_wall_ms_}, context_.deadline(), {});
+  has_log_ = page && !page->may_be_cut;
+  if (!page) return;
+  std::map<std::string, WatchedHold*> by_id;
+  for (WatchedHold& hold : holds_) by_id.emplace(hold.holder.id, &hold);
+  for (const Event& event : page->events) {
+    if (event.lock.key != lock_.key || !by_id.contains(event.id)) continue;
+    WatchedHold& hold = *by_id.at(event.id);
+    if (ends_hold(event.kind)) hold.end = event;
+    if (event.kind == EventKind::stop_requested && event.reason.starts_with(k_incomplete_stop))
+      hold.warning = event;
+  }
+}
+
+// A holder stops its work before it releases, so after any other end the work may still run. If the log
+// cannot be read, a hold that was gone before the end of its lease counts as released.
+std::optional<Warning> HoldWatch::doubt_about(const WatchedHold& hold) const {
+  const Holder& holder = hold.holder;
+  const std::optional<Event>& end = hold.end;
+  const bool is_released = end ? end->kind == EventKind::released || end->kind == EventKind::forced
+                               : !hold.may_have_expired && !has_vanished(hold);
+  // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
+  const bool is_lost = end && end->kind == EventKind::lost;
+  // Nor does it for a locked descriptor, as the steps of that script have no token.
+  if (is_released ||
+      (!is_lost && !flock_path(lock_.name) && provably_dead(holder.who, lock_.name, holder.id)))
+    return std::nullopt;
+  std::string what = "its lease ran out without an answer from its holder";
+  if (is_lost) what = "its holder has lost the lock (" + escape_text(end->reason) + ")";
+  if (has_vanished(hold)) what = "the hold is gone without a release in the log";
+  return Warning{what + ", and its work may still run", "check " + describe_process(holder.who)};
+}
+
+}  // namespace klock

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: MIT
+// Waits for other processes' holds to end, and finds out from the log how they have ended.
+#pragma once
+
+#include "app/context.hpp"
+#include "app/stop/unstoppable.hpp"
+
+#include <functional>
+#include <vector>
+
+namespace klock {
+
+// A wait that lasts longer than this is no quick one, and the user may be told of it.
+inline constexpr Duration k_quick_hold_wait = std::chrono::seconds(2);
+
+struct WatchedHold {
+  Holder holder;    // the hold as the store last showed it
+  Instant seen_at;  // when the poll that saw `holder` began
+  bool is_over = false;
+  bool may_have_expired = false;
+  std::optional<Event> end = {};      // the last event since the first poll that has ended the hold
+  std::optional<Event> warning = {};  // from log_incomplete_stop()
+};
+
+// For the thread that uses the store. Each request has --store-timeout.
+class HoldWatch {
+ public:
+  // `seen_at` is a time just before `holders` were read from the store.
+  HoldWatch(const Context& context, LockName lock, std::vector<Holder> holders, Instant seen_at);
+
+  // Blocks until all holds are over, or --wait runs out. After each poll, calls `on_standing` for each hold
+  // that is not over. Errors: the store's; an outage only if it lasts to the end of --wait.
+  Status wait(const std::function<void(const WatchedHold&)>& on_standing);
+
+  const std::vector<WatchedHold>& holds() const { return holds_; }
+  bool are_all_over() const;
+  Duration waited() const { return BootClock::now() - begun_; }
+
+  // For a hold that is over: a warning if the hold was not released, so that its work may still run.
+  std::optional<Warning> doubt_about(const WatchedHold& hold) const;
+
+ private:
+  void update(const LockState& state, Instant sent);
+  bool has_vanished(const WatchedHold& hold) const;
+  void await_log();
+  void read_log();
+
+  const Context& context_;
+  const LockName lock_;
+  const KeptConnection connection_{*context_.store};
+  const Instant begun_ = BootClock::now();
+  std::int64_t seen_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
+  bool has_log_ = false;                   // the log since then could be read
+  std::vector<WatchedHold> holds_;
+};
+
+}  // namespace klock

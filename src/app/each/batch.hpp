@@ -4,8 +4,8 @@
 
 #include "app/context.hpp"
 #include "app/each/file_state.hpp"
-#include "app/each/item_name.hpp"
 #include "app/each/schedule.hpp"
+#include "app/lookup/item_name.hpp"
 #include "app/requests.hpp"
 
 namespace klock {

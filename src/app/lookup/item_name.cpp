@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/item_name.hpp"
+#include "app/lookup/item_name.hpp"
 
 #include "util/text/digest.hpp"
 #include "util/text/percent.hpp"

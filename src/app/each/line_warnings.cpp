@@ -13,13 +13,38 @@ bool has_text(std::string_view word, std::string_view text) {
   return word.find(text) != word.npos;
 }
 
-// Returns the first text of the line that only GNU parallel would understand, or "".
-std::string text_for_parallel(const EachRequest& request) {
-  for (const char* text : {"{.}", "{/}", "{//}", "{/.}"})
-    if (has_text(request.shell_command.value_or(""), text) ||
-        std::ranges::any_of(request.command, [&](const std::string& word) { return has_text(word, text); }))
-      return text;
-  return std::ranges::count(request.command, ":::") > 0 ? ":::" : "";
+struct TextOfParallel {
+  std::string_view text;
+  const char* instead;
+  bool is_also_of_shell = false;  // after a $
+};
+
+constexpr char k_cut_in_shell[] =
+    R"(use -c, and let the shell cut the item, as in "${KLOCK_ITEM%.*}" or "${KLOCK_ITEM##*/}")";
+constexpr TextOfParallel k_texts_of_parallel[] = {
+    {"{.}", k_cut_in_shell},
+    {"{/}", k_cut_in_shell},
+    {"{//}", k_cut_in_shell},
+    {"{/.}", k_cut_in_shell},
+    {"{1}", R"(write {} for the whole item, or use -c, and let the shell split "$KLOCK_ITEM")", true},
+    {"{#}", "klock does not number the items, so put the number into the list", true},
+    {"{%}", "to give each item one of several resources, run its command under 'klock run --one-of'", true}};
+
+bool has_text_of_parallel(std::string_view word, const TextOfParallel& form) {
+  for (std::size_t at = word.find(form.text); at != word.npos; at = word.find(form.text, at + 1))
+    if (!form.is_also_of_shell || !word.substr(0, at).ends_with('$')) return true;
+  return false;
+}
+
+// Finds a text of the line that only GNU parallel would understand.
+std::optional<TextOfParallel> text_for_parallel(const EachRequest& request) {
+  for (const TextOfParallel& form : k_texts_of_parallel) {
+    const auto has_it = [&](const std::string& word) { return has_text_of_parallel(word, form); };
+    if (has_it(request.shell_command.value_or("")) || std::ranges::any_of(request.command, has_it))
+      return form;
+  }
+  if (std::ranges::count(request.command, ":::") == 0) return std::nullopt;
+  return TextOfParallel{":::", "pipe the items to standard input, one in each line"};
 }
 
 bool has_item_in_script(const std::vector<std::string>& command) {
@@ -40,11 +65,8 @@ std::vector<Warning> warnings_about_line(const EachRequest& request) {
   if (const auto& text = request.shell_command;
       text && has_text(*text, "{}") && !has_text(*text, "KLOCK_ITEM"))
     warn("{} is not replaced in the string of -c", R"(write "$KLOCK_ITEM" there)");
-  if (const std::string text = text_for_parallel(request); !text.empty())
-    warn("klock passes " + text + " on unchanged",
-         text == ":::"
-             ? "pipe the items to standard input, one in each line"
-             : R"(use -c, and let the shell cut the item, as in "${KLOCK_ITEM%.*}" or "${KLOCK_ITEM##*/}")");
+  if (const auto form = text_for_parallel(request))
+    warn("klock passes " + std::string(form->text) + " on unchanged", form->instead);
   if (has_item_in_script(request.command))
     warn("klock puts the item into the shell's script, so the shell reads each item as code",
          R"(write "$KLOCK_ITEM" in place of {})");

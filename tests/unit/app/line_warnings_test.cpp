@@ -35,13 +35,19 @@ TEST(LineWarnings, BracesInTheStringOfCAreReportedUnlessItUsesTheVariable) {
 }
 
 TEST(LineWarnings, TheReplacementStringsOfParallelAreReportedOnceForALine) {
-  for (const std::string text : {"{.}", "{/}", "{//}", "{/.}"}) {
+  for (const std::string text : {"{.}", "{/}", "{//}", "{/.}", "{1}", "{#}", "{%}"}) {
     const std::string expected = "klock passes " + text + " on unchanged.";
     EXPECT_EQ(warnings_for_command({"convert", "{}", "out/" + text + ".webp", text}), expected);
     EXPECT_EQ(warnings_for_string("cp $KLOCK_ITEM " + text), expected);
   }
   EXPECT_EQ(warnings_for_command({"load", ":::", "a"}), "klock passes ::: on unchanged.");
-  EXPECT_EQ(warnings_for_command({"load", "a:::b", "::::", "{#}", "{1}", "{}.{}"}), "");
+  EXPECT_EQ(warnings_for_command({"load", "a:::b", "::::", "{2}", "{}.{}"}), "");
+}
+
+TEST(LineWarnings, AParameterOfTheShellIsNoReplacementStringAndHidesNone) {
+  EXPECT_EQ(warnings_for_command({"sh", "-c", "load ${1} ${#} ${%}", "sh", "{}"}), "");
+  EXPECT_EQ(warnings_for_string("load ${1} {1}"), "klock passes {1} on unchanged.");
+  EXPECT_EQ(warnings_for_string("load ${.}"), "klock passes {.} on unchanged.");
 }
 
 TEST(LineWarnings, AnItemInsideTheScriptOfAShellIsReportedButNotAsItsArgumentOrItsWholeScript) {

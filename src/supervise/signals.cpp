@@ -144,6 +144,10 @@ Fd open_ending_signals() {
   return Fd(signalfd(-1, &ending, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 
+bool asks_batch_to_end(int signal, int stop_signal) {
+  return asks_to_end(signal) || (signal == stop_signal && ends_waiting(signal));
+}
+
 int fatal_signal(int wait_status) {
   if (WIFSIGNALED(wait_status)) return WTERMSIG(wait_status);
   const int passed_on = WEXITSTATUS(wait_status) - k_exit_signal;

@@ -57,6 +57,9 @@ sigset_t ending_signals();
 // A descriptor that is readable while one of these four signals is blocked and pending. Invalid on failure.
 Fd open_ending_signals();
 
+// For `klock each`: asks_to_end(), or the `stop_signal` of its items unless that is CONT, WINCH or URG.
+bool asks_batch_to_end(int signal, int stop_signal);
+
 // The signal that has ended a process with this wait status, or 0. A shell passes the death of its last
 // command on as the status 128 + N, which counts too for the signals that people send to end a job.
 int fatal_signal(int wait_status);

@@ -87,7 +87,7 @@ class Dispatcher {
       const int number = static_cast<int>(signal->ssi_signo);
       if (number == k_stop_runs_signal)
         workers_.stop();
-      else if (!asks_to_end(number))
+      else if (!asks_batch_to_end(number, item_signal_))
         continue;
       if (signal_ == 0) signal_ = number;
       schedule_.abort();
@@ -245,6 +245,7 @@ class Dispatcher {
   SignalReader& signals_;
   CallState& state_;
   const Interrupt interrupt_{signals_.fd()};
+  const int item_signal_ = stop_signal(settings_).value_or(SIGTERM);  // the call's plan has checked it
   const std::vector<Token> callers_ = ancestor_tokens();
   Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value,
                      batch_.request.max_failures};

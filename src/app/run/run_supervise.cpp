@@ -34,7 +34,7 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   KLOCK_CHECK(supervisor->prepare());
   std::vector<std::string> environment;
   if (run.request.item) {
-    supervisor->stop_on(k_stop_runs_signal);
+    supervisor->treat_as_item(run.plan.job.stop_signal);
     environment.push_back("KLOCK_ITEM=" + *run.request.item);
   }
   for (const auto& [name, value] :

@@ -227,8 +227,8 @@ void Supervisor::tell_suspension() const {
 void Supervisor::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
-    if (end_.asked_to_end == 0 && asks_to_end(number)) end_.asked_to_end = number;
-    if (number == stop_on_)
+    if (end_.asked_to_end == 0 && asks_batch_to_end(number, item_signal_)) end_.asked_to_end = number;
+    if (item_signal_ != 0 && number == k_stop_runs_signal)
       job_.stop(StopCause::forced);
     else
       job_.forward(*signal);

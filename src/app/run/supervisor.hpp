@@ -37,7 +37,7 @@ struct JobOutcome {
   bool has_joined = false;                  // the lost lease was that of an outer hold
   std::optional<StopRequest> stop_request;  // who ended the hold, or wanted to
   std::string lock;                         // the lock that `lost` or `stop_request` is about
-  int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
+  int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT; see treat_as_item()
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
   int passed_on = 0;                        // these two are those of CommandEnded
   int outlasted = 0;
@@ -60,8 +60,9 @@ class Supervisor {
   // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
 
-  // Makes `signal` stop the command, instead of being passed on.
-  void stop_on(int signal) { stop_on_ = signal; }
+  // For an item of `klock each`. k_stop_runs_signal then stops the command, instead of being passed on. If
+  // `stop_signal` is passed on, it counts for JobOutcome::asked_to_end.
+  void treat_as_item(int stop_signal) { item_signal_ = stop_signal; }
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
   // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned` says
@@ -110,7 +111,7 @@ class Supervisor {
   Instant renewing_from_;  // when to start the renewal threads; k_never once they run
   Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};
   Instant next_unstoppable_check_ = k_never;
-  int stop_on_ = 0;
+  int item_signal_ = 0;  // 0: the command is no item
   bool warned_ = false;
   bool may_tell_overlap_ = true;
   JobOutcome end_;

@@ -46,6 +46,36 @@ def test_another_signal_reaches_the_item_and_the_batch_goes_on(on_local):
 
 
 @three_kinds
+def test_the_stop_signal_of_the_items_ends_the_call_and_leaves_no_mark_despite_status_0(anywhere):
+    call = await_output(each.start(anywhere, "abc", "-P2", "--signal", "USR2", "-c", GRACEFUL), "ab")
+    call.send(signal.SIGUSR2)
+    assert (call.wait(), call.out.split()[2:]) == (128 + signal.SIGUSR2, ["USR2"] * 2) and call.err.count("interrupted by SIGUSR2") == 2
+    assert states(anywhere, "abc") == ["pending"] * 3 and is_idle(anywhere) and story(anywhere)[0] == "failed"
+
+
+def test_the_stop_signal_that_klock_gets_is_only_passed_on_and_no_kill_follows(on_local):
+    call = await_output(each.start(on_local, "ab", "--signal", "USR2", "-k", "0.05", "-c", "trap 'echo USR2' USR2; " + GATED), "a")
+    call.send(signal.SIGUSR2)
+    await_output(call, ["a", "USR2"])
+    assert holds_for(lambda: call.status is None, 0.3)
+    on_local.let("a")
+    assert (call.wait(), call.out.split()) == (128 + signal.SIGUSR2, ["a", "USR2"]) and states(on_local, "ab") == ["pending"] * 2
+
+
+@pytest.mark.parametrize("name", ["WINCH", "CONT", "URG"])
+def test_a_stop_signal_that_ends_no_process_leaves_the_batch_alone(on_local, name):
+    call = await_output(each.start(on_local, "a.", "--signal", name, "-c", f"trap 'exit 0' {name}; " + GATED), "a")
+    call.send(signal.Signals["SIG" + name])
+    assert call.wait() == 0 and states(on_local, "a.") == ["done"] * 2
+
+
+def test_the_stop_signal_does_not_end_a_run(on_local):
+    run = await_output(on_local.start("run", "--once", "k", "--signal", "USR2", "n", "-c", "KLOCK_ITEM=a; " + GRACEFUL), "a")
+    run.send(signal.SIGUSR2)
+    assert (run.wait(), run.err) == (0, "") and on_local.run("once", "show", "n", "k").status == 0
+
+
+@three_kinds
 def test_a_forced_release_of_the_name_stops_the_items_with_their_own_signal(anywhere):
     call = await_output(each.start(anywhere, "abc", "-P2", "--signal", "USR2", "-c", GRACEFUL), "ab")
     assert anywhere.run("force-release", "--yes", "n").status == 0 and is_idle(anywhere)

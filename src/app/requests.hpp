@@ -43,6 +43,12 @@ struct RunRequest : LockRequest {
   bool json = false;  // for the report of --dry-run
 };
 
+// The calls that `klock each --drain` is for. With neither member, they are the calls of this host.
+struct CallChoice {
+  std::optional<std::string> host;
+  std::optional<std::string> id;
+};
+
 // `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its `{}`.
 struct EachRequest : RunRequest {
   std::optional<std::string> round;  // --once: the key of the items' markers
@@ -51,7 +57,8 @@ struct EachRequest : RunRequest {
   bool changed = false;
   bool clear = false;  // never together with `dry_run`
   std::optional<std::size_t> max_failures = {};
-  bool has_letter_n = false;  // --nonblock was typed as -n
+  bool has_letter_n = false;             // --nonblock was typed as -n
+  std::optional<CallChoice> drain = {};  // never together with `dry_run` or `clear`
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.

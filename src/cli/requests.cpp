@@ -47,6 +47,25 @@ Status add_round(const ParsedWords& words, EachRequest& request) {
                      std::to_string(k_longest_round_with_version) + " bytes");
 }
 
+Status add_drain(const ParsedWords& words, EachRequest& request) {
+  const CallChoice choice{value_of(words, "host"), value_of(words, "id")};
+  if (!is_given(words, "drain")) {
+    if (choice.host) return usage_error("--host needs --drain; for a server, use --url redis://HOST:PORT/DB");
+    return choice.id ? Status(usage_error("--id needs --drain")) : Status();
+  }
+  if (!words.command.empty() || value_of(words, {}, 'c'))
+    return usage_error("--drain runs nothing, and reads no list: klock each --drain NAME");
+  if (choice.host == "" || choice.id == "")
+    return usage_error(std::string(choice.host == "" ? "--host" : "--id") +
+                       " is empty; is a shell variable unset?");
+  KLOCK_CHECK(refuse_together(words, "drain", "conflict-exit-code",
+                              "status 0 always means that the calls have ended"));
+  for (const char* other : {"dry-run", "clear"})
+    KLOCK_CHECK(refuse_together(words, "drain", other, "it reads no list"));
+  request.drain = choice;
+  return {};
+}
+
 Status add_latest(const ParsedWords& words, RunRequest& request) {
   request.replace = is_given(words, "replace");
   request.latest = request.replace || is_given(words, "latest");
@@ -157,6 +176,7 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   request.null = is_given(words, "null");
   request.has_letter_n = is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter;
   KLOCK_CHECK(add_round(words, request));
+  KLOCK_CHECK(add_drain(words, request));
   if (const auto most = value_of(words, "max-failures")) {
     request.max_failures = to_number<std::size_t>(*most).value_or(0);
     if (request.max_failures == 0U)
@@ -173,7 +193,8 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   if (request.clear && has_command)
     return usage_error(
         "--clear runs nothing, and reads its items from standard input: klock each --clear NAME <LIST");
-  if (has_command || !(request.dry_run || request.clear)) KLOCK_CHECK(add_job(words, request));
+  if (has_command || !(request.dry_run || request.clear || request.drain))
+    KLOCK_CHECK(add_job(words, request));
   return request;
 }
 

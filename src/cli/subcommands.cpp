@@ -63,11 +63,12 @@ share the work, and a later call does only what is left.
 Marks with and without --changed are separate, so give it from the first call.
 
 Exit status:
-  0         every item is done, by whichever host
-  1         --clear has found no mark
+  0         every item is done, by whichever host; --drain: the calls have ended
+  1         --clear has found no mark, or --drain no call
   64, 65    wrong usage, bad list
   69        store unreachable
-  75        items are left: busy, paused, changed or missing (-E changes it)
+  75        items are left: busy, paused, drained, changed or missing (-E
+            changes it); --drain: a call has not ended within -w
   76        the holder has had the lock for longer than --overdue
   77, 78    store refused access, configuration wrong
   79        the lease was lost, or force-release stopped the call
@@ -313,11 +314,12 @@ constexpr Syntax k_subcommands[] = {
     {.command = "each",
      .usage = "[OPTIONS] NAME [--] COMMAND [ARG...]\n"
               "       klock each [OPTIONS] NAME -c 'SHELL COMMAND'\n"
-              "       klock each [OPTIONS] --dry-run|--clear NAME",
+              "       klock each [OPTIONS] --dry-run|--clear|--drain NAME",
      .summary = "do each item of a list once, on any host",
      .examples = "  find in -name '*.csv' | klock each -P 4 import -- ./load.sh {}\n"
                  "  find in -name '*.csv' | klock each --dry-run import\n"
-                 "  grep ^2026-03 days | klock each --clear backfill\n",
+                 "  grep ^2026-03 days | klock each --clear backfill\n"
+                 "  klock each --drain import\n",
      .notes = k_each_notes,
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},

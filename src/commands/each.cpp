@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock each`: a shared run of NAME whose command is the dispatcher of the items (app/each).
 #include "app/each/dispatcher.hpp"
+#include "app/each/drain.hpp"
 #include "app/each/line_warnings.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
@@ -60,6 +61,7 @@ Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start) return {};
   batch.output_fd = run.output.fd();
+  batch.drain_request = drain_request(batch.names.batch(), run.plan.claims.front().token.id());
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};
   prctl(PR_GET_NAME, process_name.data());
@@ -93,6 +95,10 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
                        store.no_shared,
                    "use postgres://, redis:// or redis-sentinel:// for that");
   KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name));
+  if (request.drain)
+    return drain_calls(*request.drain, context, names.batch()).transform([](int status) {
+      return ExitResult{status};
+    });
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   KLOCK_TRY(list, read_list(STDIN_FILENO));
   KLOCK_TRY(items, split_list(list, request.null));
@@ -113,7 +119,8 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
 }  // namespace
 
 int each(const EachRequest& request) {
-  auto context = open_context(request.flags, "each");
+  // What a file says about waiting is meant for calls. A drain ignores that, as `klock wait` does.
+  auto context = open_context(request.flags, request.drain ? "wait" : "each");
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
   if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_longest_marker_life;

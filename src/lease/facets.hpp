@@ -27,7 +27,7 @@ struct MarkerName {
   std::string key;
 };
 
-// The markers of completed work (Claim::once). Hold::release() writes them.
+// The markers of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
 class MarkerStore {
  public:
   virtual ~MarkerStore() = default;
@@ -40,10 +40,8 @@ class MarkerStore {
                                                Interrupt interrupt) = 0;
   // Checks that a marker can be written, where a hold does not prove that. Errors: refused, system.
   virtual Status prepare_markers() { return {}; }
-  // Writes the marker of Claim::once without a hold, unless it exists. Only a store with leases needs this.
-  virtual Status add_marker(const Claim& /*claim*/, Instant /*deadline*/, Interrupt /*interrupt*/) {
-    return failure(ErrorKind::internal, "this store writes a mark only with the release");
-  }
+  // Writes the marker of Claim::once without a hold, unless it exists.
+  virtual Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) = 0;
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
   // Removes those of `markers` that exist. A server gets one request for all. After an error, some may be

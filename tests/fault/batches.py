@@ -1,14 +1,20 @@
 # SPDX-License-Identifier: MIT
 """Calls of `klock each` as contenders: their lists, their processes as prey, and the laws of items."""
 import copy
+import json
+import subprocess
+import threading
 import time
 from types import SimpleNamespace
 
 import faults
 from newest import forgot, is_disturbed, was_stopped_by_a_fault
+from tolerances import MSEC, stalled
 
-WEIGHTS = {kind: weight for kind, weight in faults.WEIGHTS.items() if "waiter" not in kind}
+WEIGHTS = {"drain": 30, **{kind: weight for kind, weight in faults.WEIGHTS.items() if "waiter" not in kind}}
+LENGTHS = {"drain": (3500, 4000)}  # ms, after which the drain is waited for
 KILLED = -9
+DRAINED_WITHIN = 2000 * MSEC
 
 
 def inbox():
@@ -26,7 +32,27 @@ class Prey(faults.Prey):
 
     def suits(self, kind):
         """The processes of a call guard each other, so a second fault might leave nobody to stop a command."""
-        return not self.run.hit and super().suits(kind)
+        return not self.run.hit - {"drain"} and super().suits(kind)
+
+
+def drain(run, klock, note):
+    """Drains the call `run` in a thread, and returns what waits for that. `klock`: the words that call klock on its host."""
+    def ask(*words):
+        return subprocess.run([*klock, *words, "--store-timeout", "1", run.step.name], stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, check=False)
+
+    def drain_call():
+        for lock in json.loads(ask("status", "--json").stdout or "[]"):
+            for call in (holder["id"] for holder in lock["holders"] if holder["pid"] == run.pid):
+                if ask("each", "--drain", "--id", call, "-n").returncode == 75:
+                    note("drained", run.who)
+                done = ask("each", "--drain", "--id", call, "-w", "3")
+                if (done.returncode, done.stderr) == (0, ""):
+                    note("left", run.who)
+
+    thread = threading.Thread(target=drain_call)
+    thread.start()
+    return thread.join
 
 
 def as_prey(run, snapshot):
@@ -49,6 +75,15 @@ def was_frozen(journal, run):
     return any(fault.kind == "freeze_host" and fault.target == run.who and fault.begin < run.begin for fault in journal.faults.values())
 
 
+def violations_of_drain(journal, run):
+    """A drain is no excuse in violations(), so the running items of a drained call must get their marks."""
+    if run.drained and run.begin > run.drained + DRAINED_WITHIN + stalled(journal, run.drained, run.begin):
+        if not is_disturbed(journal, run, run.begin):
+            yield "drain", run.begin, f"{run} began long after its call was drained", (run.who,)
+    if run.left and run.last > run.left and not forgot(journal, run.start, run.left):
+        yield "drain", run.last, f"{run} lived longer than the wait of --drain", (run.who,)
+
+
 def violations(journal, runs):
     """(law, when, text, whos). `runs` is the result of runs_of_items()."""
     complete = [(call.exit, name) for call in journal.holds.values() if call.status == 0 for name in call.list]
@@ -67,5 +102,6 @@ def violations(journal, runs):
         for index, run in enumerate(own):
             if any(earlier.who == run.who for earlier in own[:index]):
                 yield "repeated", run.begin, f"{run} ran twice in one call", (run.who,)
+            yield from violations_of_drain(journal, run)
             if run.status != KILLED and run.last > run.exit:
                 yield "orphan", run.last, f"{run} lived longer than its call", (run.who,)

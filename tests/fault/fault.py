@@ -12,7 +12,7 @@ programs are those of build/dev if not named; a static klock gets no steps of th
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
---one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`.
+--one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`, and are drained too.
 
 On the store `plain` no host may run scripts in Redis, and on `mixed` half of the hosts may."""
 import argparse
@@ -87,8 +87,7 @@ class Test:
         steps, weights = CONTENDERS[options.contenders]
         self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes_of(number % plan.HOSTS)),
                                       klock, job, self.path, self._writer, self._klock.env, environment_of, directory, self._store)
-        self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer,
-                           lambda host: [*self._klock_of(host), "force-release", "--yes"], weights, options.without)
+        self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer, self._klock_of, weights, options.without)
         self.begun = time.monotonic()
         self.seconds = 0.0
 

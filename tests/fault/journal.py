@@ -10,6 +10,8 @@
     limit NS WHO OPTION                             ... under that option of prlimit(1)
     list NS WHO ITEM...                             ... as `klock each`, whose commands are WHO/PID
     marked NS NAME ITEM...                          a dry run has found these items done
+    drained NS WHO                                  the request of `each --drain` stands by now
+    left NS WHO                                     `each --drain` has ended with 0, and without a warning
     exit NS WHO STATUS                              it has ended
     fault NS NUMBER KIND TARGET                     TARGET: WHO, HOST or the server
     struck NS NUMBER                                what was to be killed is dead (of servers), or frozen (of waiters)
@@ -39,6 +41,7 @@ class Hold:
         self.user = self.script = self.newest = self.limit = None
         self.items = ()  # the names of the locks of its pool
         self.list = ()  # those of the items of its batch
+        self.drained = self.left = None  # ns
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
 
@@ -100,6 +103,14 @@ class Journal:
 
     def _marked(self, ns, name, items):
         self.marked += [(ns, f"{name}:{item}") for item in items]
+
+    def _drained(self, ns, who, _words):
+        hold = self._hold(who)
+        hold.drained = hold.drained or ns
+
+    def _left(self, ns, who, _words):
+        hold = self._hold(who)
+        hold.left = hold.left or ns
 
     def _limit(self, _ns, who, words):
         self._hold(who).limit = words[0]

@@ -10,8 +10,8 @@ LEAVES_WITHIN = 2000 * MSEC
 
 
 def is_disturbed(journal, hold, end):
-    """Whether a fault befell it or its way to the store, from its start until `end`."""
-    return any((fault.target == hold.who and fault.begin <= end) or
+    """Whether a fault befell it or its way to the store, from its start until `end`. A drain harms nothing."""
+    return any((fault.target == hold.who and fault.begin <= end and fault.kind != "drain") or
                (disturbs_store(fault, hold.who) and fault.meets(hold.start - RECOVERY // 5, end))
                for fault in journal.faults.values())
 

@@ -23,14 +23,15 @@ def as_prey(runs):
 
 
 class Storm(threading.Thread):
-    def __init__(self, seed, store, clocks, contenders, writer, force, weights, without):
-        """`weights`: of the faults that befall the contenders' processes. `without`: kinds of faults that are left out."""
+    def __init__(self, seed, store, clocks, contenders, writer, klock_of, weights, without):
+        """`klock_of(host)`: the words that call klock as an administrator there.
+        `weights`: of the faults that befall the contenders' processes. `without`: kinds of faults that are left out."""
         super().__init__(daemon=True)
         self._clocks = clocks
         weights = {**({"step_clock": 4} if clocks else {}), **weights, **store.weights}
         self._plan = plan.faults(seed, {kind: weight for kind, weight in weights.items() if kind not in without},
-                                 {**faults.LENGTHS, **store.lengths})
-        self._store, self._contenders, self._writer, self._force = store, contenders, writer, force
+                                 {**faults.LENGTHS, **batches.LENGTHS, **store.lengths})
+        self._store, self._contenders, self._writer, self._klock_of = store, contenders, writer, klock_of
         self._over, self._undo, self._count = threading.Event(), [], 0
         self._cut = set()  # hosts
         # Of its own for the faults of the store, as a server takes its time. A server dies with the thread that has started
@@ -95,7 +96,10 @@ class Storm(threading.Thread):
     def _strike_one(self, fault, chosen):
         number = self._note(fault.kind, chosen.run.who)
         chosen.run.hit.add(fault.kind)
-        undo = faults.strike(fault.kind, chosen, self._force)
+        if fault.kind == "drain":
+            undo = batches.drain(chosen.run, self._klock_of(chosen.run.host), self._writer.note)
+        else:
+            undo = faults.strike(fault.kind, chosen, lambda host: [*self._klock_of(host), "force-release", "--yes"])
         self._writer.note("struck", number)
         if undo:
             self._undo_later(fault.length_ms, undo, number)

@@ -282,3 +282,11 @@ def test_an_item_that_starts_after_its_mark_or_again_in_one_call_is_found():
 def test_status_0_without_the_success_of_an_item_is_found():
     assert found(call("c0.0", 21, 0, (10, 20, False))) == ["truth"]
     assert found(call("c0.0", 15, 0), call("c1.0", 21, 0, (10, 20, True))) == ["truth"]
+
+
+def test_a_drained_call_may_finish_its_item_but_neither_start_late_nor_outlast_the_wait():
+    drained = [*fault(1, "drain", "c0.0", 5), "drained 8000000 c0.0"]
+    assert found(call("c0.0", 5001, 75, (1900, 5000, True)), drained, ["left 5001000000 c0.0"]) == []
+    assert found(call("c0.0", 5001, 75, (2100, 5000, True)), drained) == ["drain"]
+    assert found(call("c0.0", 5001, 75, (10, 5000, True)), drained, ["left 4000000000 c0.0"]) == ["drain"]
+    assert found(call("c0.0", 21, 75, (10, 20, True)), drained, call("c1.0", 41, 0, (30, 40, True))) == ["repeated"]

@@ -12,6 +12,20 @@ std::vector<MarkerName> markers_of_items(const Batch& batch, const Items& items)
   return markers;
 }
 
+// The result has an element for each of `items`, and then one for `more` if that is set.
+Result<std::vector<bool>> read_marks_and(const std::optional<MarkerName>& more, const Batch& batch,
+                                         const Context& context, const Items& items, Interrupt interrupt) {
+  KLOCK_TRY(store, context.store->markers());
+  std::vector<MarkerName> markers = markers_of_items(batch, items);
+  if (more) markers.push_back(*more);
+  KLOCK_TRY(found, store->are_marked(markers, context.deadline(), interrupt));
+  std::vector<bool> marked;
+  auto next = found.begin();
+  for (const std::string_view item : items) marked.push_back(batch.has_key(item) && *next++);
+  if (more) marked.push_back(*next);
+  return marked;
+}
+
 // A user may have the right to take locks, and so to read marks, but not to inspect locks.
 Result<Inspection> inspect_locks(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt) {
@@ -54,19 +68,15 @@ std::optional<std::string> Batch::key_of(std::string_view item) const {
 
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt) {
-  KLOCK_TRY(store, context.store->markers());
-  KLOCK_TRY(found, store->are_marked(markers_of_items(batch, items), context.deadline(), interrupt));
-  std::vector<bool> marked;
-  auto next = found.begin();
-  for (const std::string_view item : items) marked.push_back(batch.has_key(item) && *next++);
-  return marked;
+  return read_marks_and(std::nullopt, batch, context, items, interrupt);
 }
 
 // The marks are read last, so that an item that ends in between is not taken for pending.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt) {
   KLOCK_TRY(inspection, inspect_locks(batch, context, items, interrupt));
-  KLOCK_TRY(marked, read_marks(batch, context, items, interrupt));
+  KLOCK_TRY(marked, read_marks_and(batch.drain_request, batch, context, items, interrupt));
+  inspection.is_drained = batch.drain_request && marked.back();
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
     inspection.states.push_back(marked[i]                           ? ItemState::done

@@ -27,7 +27,8 @@ struct Batch {
   const EachRequest& request;
   const ItemNames names;
   const Items items;
-  int output_fd = -1;  // of --output
+  int output_fd = -1;                            // of --output
+  std::optional<MarkerName> drain_request = {};  // where the call looks for that request; a dry run has none
 
  private:
   const std::string key_;  // the version of a file follows
@@ -42,6 +43,7 @@ struct Inspection {
   std::vector<LockState> locks;           // likewise; all are free for a user who may not inspect locks
   std::optional<Pause> pause;             // of NAME
   std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
+  bool is_drained = false;                // Batch::drain_request exists
 };
 
 // These functions only read, and each request may take --store-timeout. `items` are at most

@@ -5,6 +5,7 @@
 #include "app/each/progress_line.hpp"
 #include "app/each/workers.hpp"
 #include "app/wait/waiting.hpp"
+#include "output/escape.hpp"
 #include "supervise/job.hpp"
 #include "util/command_line.hpp"
 #include "util/exit_status.hpp"
@@ -28,6 +29,7 @@ class Dispatcher {
     if (signal_ == 0 && !error_) {
       schedule_.recount_all();
       follow_schedule();
+      if (drained_by_) forget_drain_request();
     }
     ProgressLine::erase(context_.say, batch_.request);
     return conclude();
@@ -114,6 +116,7 @@ class Dispatcher {
       pause_ = found.pause;
       schedule_.halt();
     }
+    if (found.is_drained) drain();
     const bool has_work = std::ranges::count(found.states, ItemState::pending) > 0;
     if (!has_work) on_store_works();
     idle_inspections_ = !has_work && !schedule_.is_first_pass() ? idle_inspections_ + 1 : 0;
@@ -122,6 +125,20 @@ class Dispatcher {
     else
       connection_->keep_to_budget(context_.deadline(), interrupt_);
     return {};
+  }
+
+  // The request holds even if its sender cannot be read.
+  void drain() {
+    schedule_.halt();
+    const auto& [lock, key] = *batch_.drain_request;
+    const auto request = context_.store->facets().markers->marker(lock, key, context_.deadline());
+    drained_by_ = request && *request ? (*request)->who : ProcessInfo();
+  }
+
+  // A request that stays expires, and concerns no other call.
+  void forget_drain_request() const {
+    const auto& [lock, key] = *batch_.drain_request;
+    static_cast<void>(context_.store->facets().markers->clear_marker(lock, key, context_.deadline()));
   }
 
   // The work does not depend on a recount, so a failure only delays the counts.
@@ -214,6 +231,12 @@ class Dispatcher {
       causes.push_back(quoted_item(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
       hint = "list the files anew, and start klock each again";
     }
+    if (drained_by_) {
+      const std::string reason = escape_text(drained_by_->message, 500);
+      causes.push_back("drained by " + describe_process(*drained_by_) +
+                       (reason.empty() ? "" : ": " + reason));
+      hint = "leave them to other calls, or start klock each again";
+    }
     if (pause_) {
       causes.push_back(describe_pause(*pause_));
       hint = "after '" + context_.command("resume") + "', start klock each again";
@@ -266,6 +289,7 @@ class Dispatcher {
   std::optional<Error> error_;
   Overdue overdue_;
   std::optional<Pause> pause_;
+  std::optional<ProcessInfo> drained_by_;
 };
 
 }  // namespace

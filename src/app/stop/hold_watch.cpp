@@ -30,18 +30,22 @@ bool HoldWatch::are_all_over() const {
   return std::ranges::all_of(holds_, &WatchedHold::is_over);
 }
 
-Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standing) {
+Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standing, Duration longest_outage) {
   const auto& patience = context_.settings.wait.value;
   const Instant limit = patience ? begun_ + *patience : k_never;
   // Reading many holders is costly, so they first get as much time to end as it took to read and ask them.
   if (holds_.size() > 1)
     sleep_until(std::min(limit, begun_ + std::min(begun_ - holds_.front().seen_at, k_longest_watch_pause)),
                 {});
+  std::optional<Instant> away_since;
   for (Backoff pauses(k_first_watch_pause, k_longest_watch_pause); !are_all_over();) {
     const Instant sent = BootClock::now();
     const auto state = context_.store->inspect(lock_, context_.deadline(), {});
     const bool is_late = BootClock::now() >= limit;
-    if (!state && (is_late || !is_transient(state.error().kind))) return Unexpected(state.error());
+    away_since = state ? std::nullopt : std::optional(away_since.value_or(sent));
+    if (!state &&
+        (is_late || !is_transient(state.error().kind) || BootClock::now() - *away_since >= longest_outage))
+      return Unexpected(state.error());
     if (state) update(*state, sent);
     for (const WatchedHold& hold : holds_)
       if (state && !hold.is_over) on_standing(hold);

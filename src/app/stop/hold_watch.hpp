@@ -29,8 +29,10 @@ class HoldWatch {
   HoldWatch(const Context& context, LockName lock, std::vector<Holder> holders, Instant seen_at);
 
   // Blocks until all holds are over, or --wait runs out. After each poll, calls `on_standing` for each hold
-  // that is not over. Errors: the store's; an outage only if it lasts to the end of --wait.
-  Status wait(const std::function<void(const WatchedHold&)>& on_standing);
+  // that is not over. Errors: the store's; an outage only if it lasts for `longest_outage`, or to the end of
+  // --wait.
+  Status wait(const std::function<void(const WatchedHold&)>& on_standing,
+              Duration longest_outage = Duration::max());
 
   const std::vector<WatchedHold>& holds() const { return holds_; }
   bool are_all_over() const;

@@ -89,6 +89,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return marked;
   }
   Status prepare_markers() override { return markers_.try_writing(); }
+  Status add_marker(const Claim& claim, Instant, Interrupt) override {
+    KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
+    return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who);
+  }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
   }

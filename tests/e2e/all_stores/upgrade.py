@@ -372,6 +372,21 @@ def test_a_release_shares_a_batch_with_reports_looks_at_it_and_ends_them_by_its_
 
 
 @beside(*since(V0_4))
+def test_a_drain_waits_for_the_natural_end_of_a_release_which_takes_the_left_items(store, old):
+    theirs = each.await_output(each.start(old, "abc", "-c", each.GATED), "a")
+    ours = each.await_output(each.start(store, "abc", "-c", each.GATED), "b")
+    assert each.drain(store, "-w", "0.3").status == 75
+    waiting = store.start("each", "--drain", "n")
+    store.let("b")
+    assert (ours.wait(), ours.out) == (75, "b\n") and old.run("status", "n").err == ""
+    old.let("a")
+    each.await_output(theirs, "ac")
+    assert waiting.status is None
+    old.let("c")
+    assert (theirs.wait(), waiting.wait(), waiting.err) == (0, 0, "")
+
+
+@beside(*since(V0_4))
 def test_the_reports_of_a_job_that_a_release_has_forgotten_do_not_come_back(store, old):
     assert each.run(store, "a", "false").status == 123 and old.run("jobs", "--forget", "n").status == 0
     assert store.state("n")["batch"] is None

@@ -31,3 +31,12 @@ def await_output(call, words):
 
 def states(klock, items, *words):
     return [item["state"] for item in json.loads(run(klock, items, "--dry-run", "--json", *words).out)]
+
+
+def drain(klock, *words):
+    return klock.run("each", "--drain", "n", *words)
+
+
+def call_id(klock, call):
+    (found,) = [holder["id"] for holder in klock.state("n")["holders"] if holder["pid"] == call.pid]
+    return found

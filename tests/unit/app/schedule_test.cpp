@@ -203,6 +203,12 @@ class SeededCall {
   }
   bool has_most_failures() const { return most_failures_ && ended_as(ItemEnd::failed) >= *most_failures_; }
 
+  // Another call never ends this item, so only a drain ends the wait for it.
+  bool is_stuck(std::string_view item) const {
+    return drain_at_ != k_never && item.data() == letters_.data();
+  }
+  bool is_long_after_drain(Instant time) const { return time - std::chrono::seconds(2) > drain_at_; }
+
   void read_marks() {
     std::vector<bool> marked;
     for (const std::string_view item : schedule_.items_to_read()) {
@@ -216,25 +222,32 @@ class SeededCall {
     std::vector<ItemState> states;
     for (const std::string_view item : schedule_.items_to_inspect()) {
       EXPECT_FALSE(ends_.contains(item.data()));
-      states.push_back(one_in(4) ? ItemState::running : one_in(20) ? ItemState::done : ItemState::pending);
+      states.push_back(is_stuck(item) || one_in(4) ? ItemState::running
+                       : one_in(20)                ? ItemState::done
+                                                   : ItemState::pending);
       if (states.back() == ItemState::done) ends_[item.data()] = ItemEnd::skipped;
     }
+    const bool is_drained = now_ >= drain_at_;
+    now_ += Milliseconds(random_() % 300);
     schedule_.on_states(states, one_in(4) ? std::nullopt : std::optional(1 + random_() % 3), now_);
+    if (is_drained) schedule_.halt();
   }
 
   void start() {
     EXPECT_FALSE(has_most_failures());
+    EXPECT_FALSE(is_long_after_drain(now_)) << "a drained call starts an item";
     const std::string_view item = schedule_.start([this](std::uint64_t limit) { return random_() % limit; });
     EXPECT_FALSE(ends_.contains(item.data())) << "an item has a second turn";
-    running_.emplace(now_ + Milliseconds(random_() % 1000), item);
+    running_.emplace(now_ + Milliseconds(random_() % longest_item_ms_), item);
     EXPECT_LE(running_.size(), parallel_);
     schedule_.on_attempted();
   }
 
   void wait(Instant until) {
-    now_ = running_.empty() ? until : std::min(until, running_.begin()->first);
+    now_ = std::max(now_, running_.empty() ? until : std::min(until, running_.begin()->first));
     ASSERT_LT(now_, Instant(std::chrono::hours(1))) << "the call waits for nothing";
-    if (!running_.contains(now_)) return;
+    EXPECT_FALSE(running_.empty() && is_long_after_drain(now_)) << "a drained call waits for others";
+    if (running_.empty() || running_.begin()->first > now_) return;
     using enum ItemEnd;
     constexpr std::array k_ends{done, done, failed, skipped, busy, paused, untried, changed, missing};
     const ItemEnd end = k_ends.at(random_() % k_ends.size());
@@ -250,7 +263,7 @@ class SeededCall {
     EXPECT_EQ(schedule_.counts(), (ItemCounts{done, 0, failed, letters_.size() - done - failed,
                                               ended_as(ItemEnd::done), failed}));
     EXPECT_EQ(schedule_.has_most_failures(), has_most_failures());
-    EXPECT_TRUE(has_most_failures() || patience_ || ends_.size() == letters_.size())
+    EXPECT_TRUE(has_most_failures() || patience_ || now_ >= drain_at_ || ends_.size() == letters_.size())
         << "an item has had no turn";
   }
 
@@ -261,6 +274,8 @@ class SeededCall {
       one_in(3) ? std::optional<Duration>(Milliseconds(random_() % 3 * 100)) : std::nullopt;
   const std::optional<std::size_t> most_failures_ =
       one_in(2) ? std::optional<std::size_t>(1 + random_() % 4) : std::nullopt;
+  const Instant drain_at_ = one_in(2) ? Instant(Milliseconds(random_() % 10'000)) : k_never;
+  const unsigned longest_item_ms_ = one_in(4) ? 10'000 : 1000;
   const Items items_ = items_of_letters(letters_);
   Schedule schedule_{items_, parallel_, patience_, most_failures_};
   Instant now_{};
@@ -268,7 +283,7 @@ class SeededCall {
   std::map<const char*, ItemEnd> ends_;  // of the items that need no further turn in this call
 };
 
-TEST(Schedule, HoweverItemsEndEachHasOneTurnNoneStartsAfterTheMostFailuresAndTheCountsAreTrue) {
+TEST(Schedule, HoweverItemsEndEachHasOneTurnNoneStartsAfterTheMostFailuresOrADrainAndTheCountsAreTrue) {
   for (unsigned seed = 0; seed < 3000 && !HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     SeededCall(seed).follow();

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: MIT
+#include "app/each/drain.hpp"
+
+#include "app/each/progress_line.hpp"
+#include "app/jobs/job_lookup.hpp"
+#include "app/nesting/self_deadlock.hpp"
+#include "app/stop/hold_watch.hpp"
+#include "app/wait/waiting.hpp"
+#include "holder/identity.hpp"
+#include "output/escape.hpp"
+#include "util/exit_status.hpp"
+#include "util/text/join.hpp"
+
+#include <set>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_drain_request_life = std::chrono::days(30);
+
+// The store does not tell a call from another run with -s.
+bool may_be_call(const Holder& holder) {
+  return holder.shares && !holder.in_slot && !holder.cooldown && !holder.id.empty() && holder.who.pid > 0;
+}
+
+class Drain {
+ public:
+  Drain(const CallChoice& choice, const Context& context, const LockName& batch)
+      : choice_(choice), context_(context), batch_(batch) {}
+
+  Result<int> run() {
+    const Instant seen_at = BootClock::now();
+    KLOCK_TRY(state, context_.store->inspect(batch_, context_.deadline(), {}));
+    std::erase_if(state.holders, std::not_fn(may_be_call));
+    const std::vector<Holder> all = state.holders;
+    std::erase_if(state.holders, [this](const Holder& call) { return !is_chosen(call); });
+    if (state.holders.empty()) return tell_of_no_match(all);
+    KLOCK_CHECK(ask(state.holders));
+    if (SelfDeadlockCheck own(SelfDeadlockCheck::Purpose::wait, {}); own.is_in_the_way(context_, state))
+      return own.report(context_, batch_.as_typed(), true, k_exit_busy).value_or(k_exit_busy);
+    HoldWatch watch(context_, batch_, std::move(state.holders), seen_at);
+    return await_end(watch);
+  }
+
+ private:
+  bool is_chosen(const Holder& call) const {
+    if (choice_.id && call.id != *choice_.id) return false;
+    return (choice_.id && !choice_.host) || call.who.host == choice_.host.value_or(self_.host);
+  }
+
+  int tell_of_no_match(const std::vector<Holder>& calls) const {
+    std::string what = "no call";
+    if (choice_.id) what += " with the id " + terminal_safe(*choice_.id);
+    what += " is under way";
+    if (choice_.host || !choice_.id) what += " on " + terminal_safe(choice_.host.value_or(self_.host));
+    std::set<std::string> hosts;
+    for (const Holder& call : calls) hosts.insert(escape_text(call.who.host, 255));
+    if (hosts.empty())
+      tell(what + ", nor on any other host", {});
+    else
+      tell(what + ", but there are calls on " + join(std::vector(hosts.begin(), hosts.end()), ", "),
+           "'" + context_.command("status", lock_arguments(batch_.as_typed())) +
+               "' shows them, for --host or --id");
+    return k_exit_no;
+  }
+
+  Status ask(const std::vector<Holder>& calls) const {
+    for (const Holder& call : calls)
+      if (is_default_store(context_) && call.who.user != self_.user)
+        return failure(ErrorKind::refused,
+                       "nothing was drained: a request cannot reach the call of another user, " +
+                           describe_process(call.who),
+                       "drain that call as its user, and choose each user's call with --id");
+    KLOCK_TRY(markers, context_.store->markers());
+    for (const Holder& call : calls) {
+      const Once request{drain_request(batch_, call.id).key, k_drain_request_life};
+      KLOCK_CHECK(markers->add_marker({.lock = batch_, .token = {}, .once = request, .who = self_},
+                                      context_.deadline(), {}));
+    }
+    return {};
+  }
+
+  Result<int> await_end(HoldWatch& watch) const {
+    std::set<std::string> told;
+    const auto tell_wait = [&](const WatchedHold& call) {
+      if (watch.waited() >= k_quick_hold_wait && speaks_to_terminal(context_.say) &&
+          told.insert(call.holder.id).second)
+        tell("waiting for the running items of " + describe_process(call.holder.who), {});
+    };
+    const WaitPolicy policy = wait_policy(context_.settings, BootClock::now());
+    const Status waited = watch.wait(tell_wait, policy.waits_for_store ? Duration::max() : policy.reconnect);
+    std::vector<MarkerName> spent;
+    for (const WatchedHold& call : watch.holds()) {
+      if (call.is_over) {
+        spent.push_back(drain_request(batch_, call.holder.id));
+        if (const auto doubt = watch.doubt_about(call)) tell(doubt->what, doubt->hint);
+      } else {
+        tell((waited ? "not ended yet: the call of " : "cannot see the end of the call of ") +
+                 describe_process(call.holder.who),
+             "the request stands; to wait for the call, repeat this command");
+      }
+    }
+    KLOCK_CHECK(waited);
+    // A call removes its request only if it has noticed that.
+    for (const auto& [lock, key] : spent)
+      static_cast<void>(context_.store->facets().markers->clear_marker(lock, key, context_.deadline()));
+    return watch.are_all_over() ? k_exit_ok : k_exit_busy;
+  }
+
+  void tell(const std::string& what, const std::string& hint) const {
+    context_.tell(batch_.as_typed(), what, hint);
+  }
+
+  const CallChoice& choice_;
+  const Context& context_;
+  const LockName& batch_;
+  const KeptConnection connection_{*context_.store};
+  const ProcessInfo self_ = describe_self("klock", context_.settings.message.value);
+};
+
+}  // namespace
+
+Result<int> drain_calls(const CallChoice& choice, const Context& context, const LockName& batch) {
+  return Drain(choice, context, batch).run();
+}
+
+}  // namespace klock

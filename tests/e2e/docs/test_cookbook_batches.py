@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: MIT
+"""The recipes of klock-cookbook(7) that steer a batch. The tests send the signals and start the commands that systemd and Slurm would."""
+import configparser
+import pathlib
+import shlex
+import signal
+
+import pytest
+from support.cookbook import Kitchen, blocks
+from support.each import GATED
+from support.proc import holds_for, wait_until
+
+
+@pytest.fixture
+def kitchen(store, tmp_path):
+    made = Kitchen(store, tmp_path / "kitchen")
+    for name in "days", "models":
+        pathlib.Path(store.directory, name).write_text("".join(f"{item}\n" for item in "abcdefghijkl"))
+    for name in "fill", "train":
+        made.logs(name, "trap 'exit 0' USR1; exec 2>/dev/null; " + GATED)
+    return made
+
+
+def await_items(kitchen, count):
+    wait_until(lambda: len(kitchen.logged()) == count, what=f"{count} items have started")
+
+
+def finish_items_of_drained_call(kitchen, draining):
+    """A call notices a request within a quarter of a second."""
+    wait_until(lambda: "\1--drain\1" in kitchen.calls.read_text(), what="the drain")
+    assert holds_for(lambda: draining.status is None, 1)
+    for item in "abcd":
+        kitchen.klock.let(item)
+
+
+def done_items(kitchen, name, items):
+    return [line[-1] for line in kitchen.shell(f"klock each --dry-run {name} <{items}").out.splitlines() if line.startswith("done")]
+
+
+def test_a_host_reboots_when_its_items_are_done_or_it_is_idle_but_not_after_an_error(kitchen):
+    (line,) = blocks("Take a host out of a batch")
+    kitchen.logs("reboot-this-host")
+    call = kitchen.start("sh", "-c", "exec klock each -P 4 backfill fill <days")
+    await_items(kitchen, 4)
+    script = kitchen.start("sh", "-c", line)
+    finish_items_of_drained_call(kitchen, script)
+    assert (script.wait(), call.wait(), kitchen.logged()[4:]) == (0, 75, ["reboot-this-host"])
+    assert done_items(kitchen, "backfill", "days") == list("abcd")
+    assert kitchen.shell(line).status == 0 and kitchen.shell(line, KLOCK_URL="unix:///nonexistent").status != 0
+    assert kitchen.logged()[4:] == ["reboot-this-host"] * 2
+    assert not kitchen.left_out("Take a host out of a batch")
+
+
+def test_a_wider_call_takes_over_and_no_item_runs_twice(kitchen):
+    (lines,) = blocks("Change the number of parallel items")
+    old = kitchen.start("sh", "-c", "exec klock each -P 4 backfill fill <days")
+    await_items(kitchen, 4)
+    old_id = kitchen.shell("klock status backfill").out.partition(" id ")[2].partition(",")[0]
+    script = kitchen.start("sh", "-c", lines + "echo drained $?; wait $!", old_id=old_id)
+    await_items(kitchen, 12)
+    finish_items_of_drained_call(kitchen, old)
+    assert old.wait() == 75
+    wait_until(lambda: "drained 0" in script.out, what="the end of the drain")
+    for item in "efghijkl":
+        kitchen.klock.let(item)
+    assert script.wait() == 0 and sorted(kitchen.logged()) == [f"fill {item}" for item in "abcdefghijkl"]
+    assert not kitchen.left_out("Change the number of parallel items")
+
+
+def test_a_stopped_service_finishes_its_items(kitchen):
+    (unit,) = blocks("A batch as a systemd service")
+    parsed = configparser.ConfigParser(interpolation=None)
+    parsed.read_string(unit)
+    service = parsed["Service"]
+    assert service["ExecStop"].startswith("-/usr/bin/klock ") and service["StandardInput"].startswith("file:/")
+
+    def start(key):
+        words = [word.rpartition("/")[2] for word in shlex.split(service[key])]
+        with open(pathlib.Path(kitchen.klock.directory, service["StandardInput"].rpartition("/")[2]), "rb") as days:
+            return kitchen.klock.start_program(*words, env={"PATH": f"{kitchen.directory}:{kitchen.klock.env['PATH']}"}, stdin=days)
+
+    call = start("ExecStart")
+    await_items(kitchen, 4)
+    stop = start("ExecStop")
+    finish_items_of_drained_call(kitchen, stop)
+    assert (stop.wait(), call.wait()) == (0, int(service["SuccessExitStatus"])) and done_items(kitchen, "backfill", "days") == list("abcd")
+    again = start("ExecStop")
+    assert (again.wait(), again.err) == (1, "")
+    assert not kitchen.left_out("A batch as a systemd service")
+
+
+def test_the_warning_of_slurm_drains_only_its_own_job_or_interrupts_the_items(kitchen):
+    script, with_checkpoints = blocks("A batch under Slurm")
+    kitchen.program("job", script)
+    job = kitchen.start("job")
+    await_items(kitchen, 4)
+    other = kitchen.start("bash", "-c", with_checkpoints)
+    await_items(kitchen, 8)
+    job.send(signal.SIGUSR1)
+    finish_items_of_drained_call(kitchen, job)
+    assert (job.wait(), other.status) == (75, None)
+    other.send(signal.SIGUSR1)
+    assert other.wait() == 138 and done_items(kitchen, "models", "models") == list("abcd")
+    for item in "efghijkl":
+        kitchen.klock.let(item)
+    assert kitchen.run("job").status == 0
+    assert not kitchen.left_out("A batch under Slurm")

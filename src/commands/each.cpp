@@ -60,12 +60,12 @@ Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(state, map_shared<CallState>());
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start) return {};
-  batch.output_fd = run.output.fd();
   batch.drain_request = drain_request(batch.names.batch(), run.plan.claims.front().token.id());
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};
   prctl(PR_GET_NAME, process_name.data());
-  run.plan.job.function = [&] {
+  run.plan.job.function = [&](int output_fd) {
+    batch.output_fd = output_fd;
     prctl(PR_SET_NAME, process_name.data());
     return dispatch_items(batch, run.context(), run.signals, *state);
   };

@@ -200,9 +200,7 @@ std::vector<int> Guard::own_descriptors() const {
 }
 
 void Guard::close_klock_descriptors() {
-  std::vector<int> kept = own_descriptors();
-  kept.push_back(options_.output_fd);
-  close_descriptors_of_klock(kept);
+  close_descriptors_of_klock(own_descriptors());
   closed_ = true;
 }
 
@@ -210,15 +208,15 @@ void Guard::close_klock_descriptors() {
 // table is full. Called only while no command runs.
 void Guard::make_room() {
   GuardMessage message;
-  if (recv(socket_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_PEEK) <= 0 || message.holds == 0)
+  if (recv(socket_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_PEEK) <= 0 || message.descriptors == 0)
     return;
   holds_.clear();  // safe, as the klock process has them open too
   std::vector<Fd> places;
-  for (std::int32_t i = 0; i < message.holds; ++i)
+  for (std::int32_t i = 0; i < message.descriptors; ++i)
     if (!places.emplace_back(fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0))) return close_klock_descriptors();
 }
 
-// Keeps the lock descriptors that came with a message. Returns false if not all `count` of them have arrived.
+// Keeps the descriptors that came with a message. Returns false if not all `count` of them have arrived.
 bool Guard::take_holds(const msghdr& packet, std::size_t count) {
   const cmsghdr* header = CMSG_FIRSTHDR(&packet);
   if (header == nullptr || header->cmsg_type != SCM_RIGHTS) return count == 0;
@@ -236,7 +234,7 @@ void Guard::read_messages(short events) {
     if (command_ == 0) make_room();
     GuardMessage message;
     iovec data{&message, sizeof message};
-    alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
+    alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_message_fds)> control{};
     msghdr packet{};
     packet.msg_iov = &data;
     packet.msg_iovlen = 1;
@@ -246,7 +244,7 @@ void Guard::read_messages(short events) {
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return;
     if (got <= 0) return on_klock_gone();
-    const bool taken = take_holds(packet, static_cast<std::size_t>(message.holds));
+    const bool taken = take_holds(packet, static_cast<std::size_t>(message.descriptors));
     if (!taken && message.kind == GuardMessageKind::start) return not_started(EMFILE);
     if (message.kind == GuardMessageKind::start && klock_is_alive) start(message);
     if (message.kind == GuardMessageKind::forward) forward_once(message.value, false);
@@ -263,9 +261,11 @@ void Guard::start(const GuardMessage& message) {
     _exit(0);
   }
   if (options_.max_hold > Duration::zero() && max_hold_at_ == k_never) max_hold_at_ = now + options_.max_hold;
-  const Program program = at_check_ ? Program{options_.check, options_.check_program, true}
-                                    : Program{options_.argv, options_.program};
+  const int output = message.has_output != 0 ? holds_.back().get() : -1;
+  const Program program = at_check_ ? Program{options_.check, options_.check_program, output, true}
+                                    : Program{options_.argv, options_.program, output};
   const int error = spawn_command(program, options_, message.value, shared_, last_resort_);
+  if (output >= 0) holds_.pop_back();
   if (error != 0) not_started(error);
   command_ = shared_.command.load();
   own_group_ = message.value == 0;

@@ -48,8 +48,10 @@ enum class GuardMessageKind : std::int32_t { start, forward, spread, wake };
 struct GuardMessage {
   GuardMessageKind kind{};
   std::int32_t value = 0;  // start: the group to join, or 0 for a new group; forward, spread: the signal
-  std::int32_t holds = 0;  // how many lock descriptors come with the message
+  std::int32_t descriptors = 0;  // how many come with the message
+  std::int32_t has_output = 0;   // 1: the last of them is for the command's output, and not for a lock
 };
+inline constexpr std::size_t k_most_message_fds = k_most_hold_fds + 1;
 
 enum class ReportKind : std::int32_t { started, not_started, too_late, suspended, refused, ended };
 struct Report {

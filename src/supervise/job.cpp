@@ -133,7 +133,7 @@ Job::~Job() {
 }
 
 Status Job::start(const std::vector<std::string>& environment, Instant deadline,
-                  const std::vector<int>& hold_fds) {
+                  const std::vector<int>& hold_fds, int output_fd) {
   Impl& impl = *impl_;
   impl.start_called = true;
   impl.over = false;
@@ -152,7 +152,12 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   extend(deadline);
   impl.shares_group = in_foreground();
   impl.sent_files.store(digest_of_files(hold_fds));
-  KLOCK_CHECK(impl.send({GuardMessageKind::start, impl.shares_group ? getpgrp() : 0}, hold_fds));
+  std::vector<int> fds = hold_fds;
+  fds.push_back(output_fd);
+  KLOCK_CHECK(impl.send({.kind = GuardMessageKind::start,
+                         .value = impl.shares_group ? getpgrp() : 0,
+                         .has_output = output_fd >= 0 ? 1 : 0},
+                        fds));
   sigemptyset(&impl.pending_at_start);
   if (impl.shares_group) impl.await_command_in_group();
   for (const int signal : std::exchange(impl.early_signals, {})) impl.pass_on(signal);
@@ -280,10 +285,11 @@ Status Job::Impl::write_message(GuardMessage message, const std::vector<int>& fd
   msghdr packet{};
   packet.msg_iov = &data;
   packet.msg_iovlen = 1;
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_message_fds)> control{};
   std::vector<int> sent;
   std::copy_if(fds.begin(), fds.end(), std::back_inserter(sent), [](int fd) { return fd >= 0; });
-  if (sent.size() > k_most_hold_fds) return failure(ErrorKind::system, "too many locks for the guard");
+  if (std::ssize(sent) - message.has_output > std::ptrdiff_t{k_most_hold_fds})
+    return failure(ErrorKind::system, "too many locks for the guard");
   if (!sent.empty()) {
     const std::size_t size = sizeof(int) * sent.size();
     packet.msg_control = control.data();
@@ -294,7 +300,7 @@ Status Job::Impl::write_message(GuardMessage message, const std::vector<int>& fd
     header->cmsg_len = CMSG_LEN(size);
     std::memcpy(CMSG_DATA(header), sent.data(), size);
   }
-  message.holds = static_cast<std::int32_t>(sent.size());
+  message.descriptors = static_cast<std::int32_t>(sent.size());
   for (;;) {
     if (sendmsg(socket.get(), &packet, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return {};
     if (errno == EPIPE)

@@ -41,10 +41,11 @@ struct JobOptions {
   std::vector<std::string> argv;  // the command; not empty
   std::string program;            // argv[0] resolved (find_program)
   // If set, the command's process calls this in place of the exec, and exits with the result. It has all
-  // signals blocked, and of klock's descriptors only `output_fd`. The function does its work in runs with
-  // guards of their own. So a stop sends only k_stop_runs_signal to that process, and SIGKILL waits two
-  // seconds more if the lease allows, in which those runs can release their locks.
-  std::function<int()> function;
+  // signals blocked, and of klock's descriptors only the output of start(), which is its argument. The
+  // function does its work in runs with guards of their own. So a stop sends only k_stop_runs_signal to that
+  // process, and SIGKILL waits two seconds more if the lease allows, in which those runs can release their
+  // locks.
+  std::function<int(int output_fd)> function;
   // An optional command that the first start() runs, with /dev/null as its stdin; a second start() then runs
   // `argv`. Everything that this header says of the command also holds for the check.
   std::vector<std::string> check;
@@ -61,7 +62,6 @@ struct JobOptions {
   sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
   bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
-  int output_fd = -1;            // if set, a descriptor above 2 for the command's stdout and stderr
   std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
   // The guard calls this as soon as the klock process has died, and keeps the result while it stops the
   // command.
@@ -135,14 +135,15 @@ class Job {
 
   // Tells the guard to run the command with `environment` (NAME=VALUE) added. With `stop_at_deadline` the
   // command will be dead by `deadline`, unless extend() moves that. The guard keeps copies of `hold_fds` (at
-  // most k_most_hold_fds; -1 is skipped) open until it reports the command's end.
+  // most k_most_hold_fds; -1 is skipped) open until it reports the command's end. Unless
+  // `output_fd` is -1, it becomes the command's stdout and stderr.
   //
   // If `deadline` is too near to run anything, the only event is CommandEnded{nullopt, StopCause::deadline};
   // if the guard has no room for the copies, it is CommandNotStarted{EMFILE}. Does not block, except that in
   // the foreground group of a terminal it waits up to a second for the command's process to exist. Errors:
   // system; nothing was started then.
   Status start(const std::vector<std::string>& environment, Instant deadline,
-               const std::vector<int>& hold_fds);
+               const std::vector<int>& hold_fds, int output_fd = -1);
 
   // Limits JobOptions::kill_after to `most`; call it before start(). This is needed because the lease of a
   // hold that we have joined may be shorter than we asked for.

@@ -62,6 +62,7 @@ struct Image {
   const char* program;
   char* const* argv;
   char* const* environment;
+  int output_fd;
   bool reads_nothing;
 };
 
@@ -107,9 +108,9 @@ int fork_function(const ChildArguments& setup) {
   if (child < 0) return errno;
   if (child == 0) {
     if (!enter_group(setup)) _exit(127);
-    close_descriptors_of_klock({setup.options.output_fd});
+    close_descriptors_of_klock({setup.image.output_fd});
     environ = const_cast<char**>(setup.image.environment);
-    _exit(setup.options.function());
+    _exit(setup.options.function(setup.image.output_fd));
   }
   // The guard may have to signal the group before the child has run.
   setpgid(child, setup.group);
@@ -123,7 +124,7 @@ int child_main(void* argument) {
   if (enter_group(setup)) {
     if (setup.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
     sigprocmask(SIG_SETMASK, &setup.options.original_mask, nullptr);
-    if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.options.output_fd))
+    if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.image.output_fd))
       execve(setup.image.program, setup.image.argv, setup.image.environment);
   }
   setup.shared.exec_error.store(errno);
@@ -162,14 +163,15 @@ int spawn_command(const Program& program, const JobOptions& options, pid_t group
   argv.reserve(program.argv.size() + 2);
   for (const std::string& word : program.argv) argv.push_back(pointer_to(word));
   argv.push_back(nullptr);
-  const int error = run_image({program.path.c_str(), argv.data(), environment.data(), program.reads_nothing},
-                              options, group, shared, last_resort);
+  const int error = run_image(
+      {program.path.c_str(), argv.data(), environment.data(), program.output_fd, program.reads_nothing},
+      options, group, shared, last_resort);
   if (error != ENOEXEC) return error;
   std::string shell = "/bin/sh";
   argv[0] = pointer_to(program.path);
   argv.insert(argv.begin(), shell.data());
-  return run_image({shell.c_str(), argv.data(), environment.data(), program.reads_nothing}, options, group,
-                   shared, last_resort);
+  return run_image({shell.c_str(), argv.data(), environment.data(), program.output_fd, program.reads_nothing},
+                   options, group, shared, last_resort);
 }
 
 }  // namespace klock

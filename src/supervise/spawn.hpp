@@ -13,6 +13,7 @@ namespace klock {
 struct Program {
   const std::vector<std::string>& argv;
   const std::string& path;
+  int output_fd = -1;          // if set, a descriptor above 2 for its stdout and stderr
   bool reads_nothing = false;  // its stdin is /dev/null
 };
 

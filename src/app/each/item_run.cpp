@@ -140,7 +140,7 @@ Result<ItemResult> item_steps(const Batch& batch, Run& run, std::string_view ite
   std::optional<Plan::Missing> missing;
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
   if (missing) return report_missing_program(batch, run, *missing);
-  run.plan.job.output_fd = batch.output_fd;
+  run.plan.output_fd = batch.output_fd;
   run.plan.job.kept_fds = {kept_fd};
   KLOCK_TRY(refusal, try_item_lock(run));
   if (refusal) return ItemResult{*refusal};

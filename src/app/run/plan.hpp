@@ -27,6 +27,7 @@ struct Plan {
   std::vector<Claim> claims;         // the claim for NAME, then those of --also
   std::unique_ptr<Pool> pool;        // with --one-of. Once an item is held, the first claim is for that item
   JobOptions job;                    // plan_run() adds the signal state and the guard's callbacks
+  int output_fd = -1;                // for Job::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.

@@ -85,7 +85,7 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
     return false;
   }
   JobOptions& job = run.plan.job;
-  job.output_fd = run.output.fd();
+  run.plan.output_fd = run.output.fd();
   job.original_mask = run.signals.original_mask();
   job.ignore_chld = run.signals.chld_was_ignored();
   job.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };

@@ -45,7 +45,7 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   // lease.
   if (std::ranges::any_of(locks.held(), [](const HeldLock& lock) { return lock.lease.joined; }))
     run.job->bound_kill_after((locks.deadline() - BootClock::now()) / 3);
-  KLOCK_CHECK(run.job->start(environment, locks.deadline(), locks.descriptors()));
+  KLOCK_CHECK(run.job->start(environment, locks.deadline(), locks.descriptors(), run.plan.output_fd));
   locks.do_deferred_work();
   return supervisor;
 }

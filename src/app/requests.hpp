@@ -57,8 +57,9 @@ struct EachRequest : RunRequest {
   bool changed = false;
   bool clear = false;  // never together with `dry_run`
   std::optional<std::size_t> max_failures = {};
-  bool has_letter_n = false;             // --nonblock was typed as -n
-  std::optional<CallChoice> drain = {};  // never together with `dry_run` or `clear`
+  std::optional<std::string> output_dir = {};  // never together with `output`
+  bool has_letter_n = false;                   // --nonblock was typed as -n
+  std::optional<CallChoice> drain = {};        // never together with `dry_run` or `clear`
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.

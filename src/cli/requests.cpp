@@ -66,6 +66,22 @@ Status add_drain(const ParsedWords& words, EachRequest& request) {
   return {};
 }
 
+Status add_item_options(const ParsedWords& words, EachRequest& request) {
+  KLOCK_CHECK(check_not_both(words, "output", "output-dir"));
+  request.output_dir = value_of(words, "output-dir");
+  if (request.output_dir == "") return usage_error("--output-dir is empty");
+  if (const auto most = value_of(words, "max-failures")) {
+    request.max_failures = to_number<std::size_t>(*most).value_or(0);
+    if (request.max_failures == 0U)
+      return usage_error("--max-failures: '" + *most + "' is not a number above 0");
+  }
+  const std::string parallel = value_of(words, "max-procs").value_or("1");
+  request.parallel = to_number<std::size_t>(parallel).value_or(0);
+  if (request.parallel == 0 || request.parallel > k_most_parallel)
+    return usage_error("-P: '" + parallel + "' is not a number from 1 to " + std::to_string(k_most_parallel));
+  return {};
+}
+
 Status add_latest(const ParsedWords& words, RunRequest& request) {
   request.replace = is_given(words, "replace");
   request.latest = request.replace || is_given(words, "latest");
@@ -177,15 +193,7 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   request.has_letter_n = is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter;
   KLOCK_CHECK(add_round(words, request));
   KLOCK_CHECK(add_drain(words, request));
-  if (const auto most = value_of(words, "max-failures")) {
-    request.max_failures = to_number<std::size_t>(*most).value_or(0);
-    if (request.max_failures == 0U)
-      return usage_error("--max-failures: '" + *most + "' is not a number above 0");
-  }
-  const std::string parallel = value_of(words, "max-procs").value_or("1");
-  request.parallel = to_number<std::size_t>(parallel).value_or(0);
-  if (request.parallel == 0 || request.parallel > k_most_parallel)
-    return usage_error("-P: '" + parallel + "' is not a number from 1 to " + std::to_string(k_most_parallel));
+  KLOCK_CHECK(add_item_options(words, request));
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
   request.clear = is_given(words, "clear") && !request.dry_run;

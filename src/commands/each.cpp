@@ -28,6 +28,15 @@ void plan_call(Plan& plan) {
   plan.job.stop_signal = SIGTERM;
 }
 
+// Returns false after it has reported a failure, which counts as one of --output would.
+bool prepare_output_dir(Run& run, const EachRequest& request) {
+  const Status made = request.output_dir ? OutputFile::make_directory(*request.output_dir) : Status();
+  if (made) return true;
+  run.outcome.failed(made.error(), run.context().fail(request.name, made.error()));
+  record_failed_start(run);
+  return false;
+}
+
 // A call that has joined its caller's hold is seen as that hold.
 BatchReport report_of_call(const Run& run) {
   const Claim& claim = run.plan.claims.front();
@@ -59,7 +68,7 @@ void end_call(Run& run, Work& work, Reporter& reporter, std::optional<BatchRepor
 Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(state, map_shared<CallState>());
   KLOCK_TRY(can_start, plan_run(run, plan_call));
-  if (!can_start) return {};
+  if (!can_start || !prepare_output_dir(run, batch.request)) return {};
   batch.drain_request = drain_request(batch.names.batch(), run.plan.claims.front().token.id());
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};

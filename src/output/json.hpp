@@ -50,7 +50,7 @@ inline Json batch_json(const BatchStatus* batch) {
                         {"host", failure.host},
                         {"time", text_or_null(utc_time(failure.time_ms))},
                         {"cause", failure.cause},
-                        {"output", nullptr}});
+                        {"output", text_or_null(failure.output)}});
   return {{"items", batch->counts->items},
           {"done", batch->counts->done},
           {"failed", batch->failed},

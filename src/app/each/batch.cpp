@@ -66,6 +66,11 @@ std::optional<std::string> Batch::key_of(std::string_view item) const {
   return file->is_regular ? std::optional(key_ + file->version()) : std::nullopt;
 }
 
+std::optional<std::string> Batch::output_path_of(std::string_view item) const {
+  if (!request.output_dir) return std::nullopt;
+  return *request.output_dir + (request.output_dir->ends_with('/') ? "" : "/") + output_name_of(item);
+}
+
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt) {
   return read_marks_and(std::nullopt, batch, context, items, interrupt);

@@ -23,6 +23,8 @@ struct Batch {
   // The key of the item's mark. With --changed, only an item that is a regular file has a key.
   std::optional<std::string> key_of(std::string_view item) const;
   bool has_key(std::string_view item) const { return !request.changed || file_of(item)->is_regular; }
+  // The item's file of --output-dir; nullopt without that option.
+  std::optional<std::string> output_path_of(std::string_view item) const;
 
   const EachRequest& request;
   const ItemNames names;

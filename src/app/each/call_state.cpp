@@ -42,7 +42,8 @@ void CallState::take_counts(const Batch& batch, const Schedule& schedule) {
 }
 
 void CallState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                            std::string_view item, const std::string& cause) {
+                            std::string_view item, const ItemResult& result) {
+  const std::string& cause = result.cause;
   ++version_;
   take_counts(batch, schedule);
   auto& [counts, estimate, failures, listed] = progress_;
@@ -52,6 +53,7 @@ void CallState::add_failure(const Batch& batch, const Schedule& schedule, const 
     ++listed;
   Failure& failure = failures.at(listed - 1) = {batch.position_of(item), BootClock::now()};
   put_text(failure.cause, shortened(cause, k_longest_part));
+  put_text(failure.output, result.output);
   ++version_;
 
   const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
@@ -76,8 +78,8 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   for (const Failure& failure : std::span(progress.failures).first(progress.listed)) {
     const std::string_view item = batch.items.at(failure.position);
     report.failures.push_back({std::string(item), failure.cause.data(), batch.names.lock_of(item).name,
-                               batch.key_of(item).value_or(report.round), report.host,
-                               boot_ms(failure.time)});
+                               batch.key_of(item).value_or(report.round), report.host, boot_ms(failure.time),
+                               failure.output.data()});
   }
   return report;
 }

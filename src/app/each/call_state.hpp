@@ -3,7 +3,7 @@
 // line on the terminal, and for the record of the job.
 #pragma once
 
-#include "app/each/batch.hpp"
+#include "app/each/item_run.hpp"
 
 #include <array>
 #include <atomic>
@@ -15,10 +15,9 @@ class CallState {
  public:
   // Call it only once the marks have been read.
   void update(const Batch& batch, const Schedule& schedule);
-  // Call it after the schedule has heard of the failure. `cause` is stored, and so must have no word of the
-  // command.
+  // Call it after the schedule has heard of the failure.
   void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                   std::string_view item, const std::string& cause);
+                   std::string_view item, const ItemResult& result);
 
   // Adds the counts and the failures to `report`, with times in boot_ms(). Any thread may call it. Returns
   // nullopt without counts, and if the dispatcher is in the middle of a change.
@@ -40,6 +39,7 @@ class CallState {
     std::size_t position = 0;  // in the list
     Instant time{};
     std::array<char, k_longest_part + 1> cause{};
+    std::array<char, k_longest_output + 1> output{};
   };
   struct Progress {
     std::optional<ItemCounts> counts;

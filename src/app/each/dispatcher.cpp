@@ -183,7 +183,7 @@ class Dispatcher {
     else if (result.end != ItemEnd::untried)
       on_store_works();
     if (result.end == ItemEnd::failed)
-      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result.cause);
+      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result);
     if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
         (!first_changed_ || is_earlier_item(item, first_changed_->first)))
       first_changed_ = {item, result.end};

@@ -4,6 +4,8 @@
 #include "app/each/progress_line.hpp"
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
+#include "lease/jobs/batch_report.hpp"
+#include "util/text/shell_word.hpp"
 #include "util/text/unicode.hpp"
 
 namespace klock {
@@ -66,7 +68,8 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
     why += "; " + killed->what;
     hint += (hint.empty() ? "" : "; ") + killed->hint;
   }
-  ItemResult result = report_failed_item(batch, run.context(), *run.request.item, why, hint);
+  ItemResult result = report_failed_item(batch, run.context(), *run.request.item, why,
+                                         with_output_path(hint, batch, *run.request.item));
   // Only the words about a failed start, or about the command's own status, can name the program.
   if (end.exec_error || run.outcome.report.outcome == Outcome::completed) result.cause = cause;
   return result;
@@ -107,6 +110,18 @@ std::optional<FileState> change_of_file(const Batch& batch, Run& run, std::strin
   return current == *listed ? std::nullopt : std::optional(current);
 }
 
+// For --output-dir. See change_of_file() for `end`.
+Status open_item_output(const Batch& batch, Run& run, std::string_view item, JobOutcome& end) {
+  const auto path = batch.output_path_of(item);
+  if (!path || end.has_stop_request_or_loss()) return {};
+  Result<OutputFile> file;
+  renew_during(run, end, [&] { file = OutputFile::open(*path); });
+  KLOCK_TRY(opened, std::move(file));
+  run.output = std::move(opened);
+  run.plan.output_fd = run.output.fd();
+  return {};
+}
+
 // Runs the command under the item's lock, and releases the lock.
 Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
   JobOutcome before;
@@ -114,6 +129,11 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
     run.job.reset();
     run.locks->give_up("the file has changed or is missing");
     return end_for_file(batch, run.context(), item, *change);
+  }
+  if (const Status opened = open_item_output(batch, run, item, before); !opened) {
+    run.job.reset();
+    run.locks->give_up(opened.error().what);
+    return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");
   }
   // If the command cannot be stopped, the call has warned of that for all items.
   KLOCK_TRY(work, before.has_stop_request_or_loss() ? Work{before} : supervise_work(run, false));
@@ -160,11 +180,18 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
   if (!request.once) return end_for_file(batch, context, item, *batch.file_of(item));
   Run run{request, context.settings, *reader, FallbackPolicy(context)};
   auto result = item_steps(batch, run, item, kept_fd, on_acquired);
+  if (result && result->end == ItemEnd::failed)
+    result->output = shortened(run.output.last_line(), k_longest_output);
   return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};
 }
 
 std::string quoted_item(std::string_view item) {
   return "'" + shortened(item, k_longest_item_shown) + "'";
+}
+
+std::string with_output_path(const std::string& hint, const Batch& batch, std::string_view item) {
+  const auto path = batch.output_path_of(item);
+  return path ? hint + (hint.empty() ? "" : "; ") + "its output is in " + shell_word(*path) : hint;
 }
 
 ItemResult report_failed_item(const Batch& batch, const Context& context, std::string_view item,

@@ -11,6 +11,7 @@ struct ItemResult {
   ItemEnd end = ItemEnd::untried;
   std::string cause = {};           // of a failure, without a word of the command
   std::optional<Error> error = {};  // concerns the whole call, and has not been printed
+  std::string output = {};  // of a failure with --output-dir: the last line, k_longest_output bytes at most
 };
 
 // Blocks until the item's processes have ended and its lock is released, and leaves no thread behind. Calls
@@ -20,6 +21,9 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
 
 // "'in/a.csv'", shortened if it is long.
 std::string quoted_item(std::string_view item);
+
+// Adds to `hint` where the output of `item` is, if it has a file of its own.
+std::string with_output_path(const std::string& hint, const Batch& batch, std::string_view item);
 
 // Prints the one line about a failed item. `why` is also the ItemResult::cause.
 ItemResult report_failed_item(const Batch& batch, const Context& context, std::string_view item,

@@ -17,7 +17,7 @@ constexpr Duration k_line_interval = std::chrono::seconds(5);
 constexpr char k_erase_line[] = "\r\033[K";
 
 bool redraws_progress(const EachRequest& request) {
-  return request.output && variable_text("TERM") != "dumb";
+  return (request.output || request.output_dir) && variable_text("TERM") != "dumb";
 }
 
 void write_progress(const std::string& text) {

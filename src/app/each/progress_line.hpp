@@ -14,9 +14,9 @@ bool speaks_to_terminal(const Messenger& say);
 // "120 done, 4 running, 1 failed, 75 left, about 30s". Pure.
 std::string progress_text(const ItemCounts& counts, std::optional<Milliseconds> remaining);
 
-// The line is redrawn in place only if --output keeps the commands off the terminal, since redrawing would
-// erase a command's question. No call blocks: the line is left out while the terminal takes no output, or
-// klock runs in the background.
+// The line is redrawn in place only if --output or --output-dir keeps the commands off the terminal, since
+// redrawing would erase a command's question. No call blocks: the line is left out while the terminal takes
+// no output, or klock runs in the background.
 class ProgressLine {
  public:
   ProgressLine(const Messenger& say, const EachRequest& request);

@@ -24,12 +24,13 @@ struct WorkerReport {
 
   std::optional<ItemEnd> end = {};
   std::optional<ErrorKind> error = {};
-  Text cause{}, what{}, hint{};
+  Text cause{}, output{}, what{}, hint{};
 };
 
 WorkerReport report_of(const ItemResult& result) {
   WorkerReport report{result.end};
   put_text(report.cause, result.cause);
+  put_text(report.output, result.output);
   if (!result.error) return report;
   report.error = result.error->kind;
   put_text(report.what, result.error->what);
@@ -38,7 +39,7 @@ WorkerReport report_of(const ItemResult& result) {
 }
 
 ItemResult result_in(const WorkerReport& report) {
-  ItemResult result{*report.end, report.cause.data()};
+  ItemResult result{.end = *report.end, .cause = report.cause.data(), .output = report.output.data()};
   if (report.error) result.error = Error{*report.error, report.what.data(), report.hint.data()};
   return result;
 }
@@ -129,7 +130,7 @@ void Workers::receive(Worker& worker, const Listener& listener) {
     waitpid(worker.pid, nullptr, 0);
     if (worker.item.empty()) return;
     report = report_of(report_failed_item(batch_, context_, worker.item, "its worker process has died",
-                                          "find out what killed it"));
+                                          with_output_path("find out what killed it", batch_, worker.item)));
   }
   if (std::exchange(worker.is_attempting, false)) listener.on_attempted();
   if (report.end) listener.on_end(std::exchange(worker.item, {}), result_in(report));

@@ -70,6 +70,17 @@ Status OutputFile::check(const std::string& path) {
   return output_failure(path, errno);
 }
 
+Status OutputFile::make_directory(const std::string& path) {
+  const std::string whole = path + '/';
+  int error = 0;
+  for (std::size_t slash = whole.find('/', 1); slash != whole.npos; slash = whole.find('/', slash + 1))
+    if (mkdir(whole.substr(0, slash).c_str(), 0777) != 0 && errno != EEXIST && error == 0) error = errno;
+  if (access(whole.c_str(), F_OK) == 0) return {};
+  return failure(ErrorKind::no_room,
+                 "cannot create " + path + ": " + std::strerror(error != 0 ? error : errno),
+                 "no item starts without the directory of --output-dir");
+}
+
 void OutputFile::begin() {
   begin_ = end_ = status_of_output(reader_).st_size;
 }
@@ -86,6 +97,13 @@ std::string OutputFile::tail() const {
   std::string text(static_cast<std::size_t>(size), '\0');
   const ssize_t got = pread(reader_.get(), text.data(), text.size(), end_ - size);
   return without_overwritten_parts({text.data(), got > 0 ? static_cast<std::size_t>(got) : 0});
+}
+
+std::string OutputFile::last_line() const {
+  std::string text = tail();
+  std::erase(text, '\0');
+  text.erase(text.find_last_not_of(" \t\n") + 1);
+  return text.substr(text.rfind('\n') + 1);
 }
 
 // XFS and ext4 refuse writes while they still count a few blocks as available.

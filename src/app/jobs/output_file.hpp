@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The file of --output, to which the command appends by itself.
+// The file of --output, or an item's file of --output-dir, to which the command appends by itself.
 #pragma once
 
 #include "util/fd.hpp"
@@ -18,6 +18,8 @@ class OutputFile {
   static Result<OutputFile> open(const std::string& path);
   // Foresees the errors of open(), and creates nothing.
   static Status check(const std::string& path);
+  // Creates the directory `path` and its missing parents, as `mkdir -p` does. Errors: no_room.
+  static Status make_directory(const std::string& path);
 
   int fd() const { return writer_.get(); }  // above 2 and close-on-exec, or -1
 
@@ -28,6 +30,8 @@ class OutputFile {
   // The end of the text between begin() and end(); "" unless the file is regular and readable. A line with
   // carriage returns is reduced to its last part that is not empty, and each line ends in a newline.
   std::string tail() const;
+  // The last line of tail() that is not blank, without NULs and the blanks at its end; "" if there is none.
+  std::string last_line() const;
   // Whether the file's file system is full now. False unless the file is regular and readable.
   bool is_disk_full() const;
 

@@ -26,6 +26,11 @@ bool append_encoded(std::string& name, std::string_view item, std::string_view s
   return true;
 }
 
+std::string cut_with_digest(std::string name, std::string_view item, std::string_view safe) {
+  append_encoded(name, item, safe, k_longest_item_name - k_item_digest_size - 1);
+  return name + '~' + sha256_hex(item).substr(0, k_item_digest_size);
+}
+
 }  // namespace
 
 Result<ItemNames> ItemNames::make(const std::string& prefix, const std::string& name) {
@@ -40,15 +45,19 @@ Result<ItemNames> ItemNames::make(const std::string& prefix, const std::string& 
 
 // Without further colons, the name cannot be among those that klock reserves for its own records.
 std::string ItemNames::with_digest(std::string_view item) const {
-  std::string name = batch_.name + ':';
-  append_encoded(name, item, "/.-_@+=", k_longest_item_name - k_item_digest_size - 1);
-  return name + '~' + sha256_hex(item).substr(0, k_item_digest_size);
+  return cut_with_digest(batch_.name + ':', item, "/.-_@+=");
 }
 
 LockName ItemNames::lock_of(std::string_view item) const {
   if (std::string name = batch_.name + ':'; append_encoded(name, item, "/.:-_@+=", k_longest_item_name))
     if (auto lock = make_lock_name(prefix_, name, {})) return *std::move(lock);
   return *make_lock_name(prefix_, with_digest(item), {});
+}
+
+std::string output_name_of(std::string_view item) {
+  std::string name;
+  if (!append_encoded(name, item, ".:-_@+=", k_longest_item_name)) name = cut_with_digest({}, item, ".-_@+=");
+  return name + ".log";
 }
 
 }  // namespace klock

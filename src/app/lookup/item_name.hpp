@@ -24,4 +24,8 @@ class ItemNames {
   LockName batch_;
 };
 
+// The name of the item's file in the directory of --output-dir: at most 204 bytes, and without a slash.
+// Different items get different names.
+std::string output_name_of(std::string_view item);
+
 }  // namespace klock

@@ -77,6 +77,7 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
       json.add("lock", failure.lock.substr(batch.name.size() + 1));
       json.add("version", failure.key.substr(report.round.size()));
       json.add("time_ms", failure.time_ms + offset_ms);
+      if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
       text += in_ascii(json.take()) + '\n';
     }
     if (text.size() <= k_largest_report) return text;
@@ -108,7 +109,8 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
     if (lock.empty()) return std::nullopt;
     report.failures.push_back({job_text(line.text("item")), job_text(line.text("cause")),
                                batch.name + ':' + lock, report.round + line.text("version"), report.host,
-                               report_time(line, "time_ms")});
+                               report_time(line, "time_ms"),
+                               shortened(job_text(line.text("output")), k_longest_output)});
   }
   const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
                         !report.round.empty() && count("listed") == report.failures.size();

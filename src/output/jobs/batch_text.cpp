@@ -65,7 +65,8 @@ std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t mos
   std::vector<std::string> lines;
   for (const ItemFailure& failure : std::span(batch.failures).first(std::min(batch.failures.size(), most)))
     lines.push_back("failed on " + escape_text(failure.host, 255) + " at " + local_time(failure.time_ms) +
-                    ": " + terminal_safe(failure.item) + ": " + terminal_safe(failure.cause));
+                    ": " + terminal_safe(failure.item) + ": " + terminal_safe(failure.cause) +
+                    (failure.output.empty() ? "" : ": " + terminal_safe(failure.output)));
   if (!lines.empty() && batch.failed > lines.size())
     lines.push_back("and " + std::to_string(batch.failed - lines.size()) + " more failed");
   return lines;

@@ -22,6 +22,7 @@ MADE = {
     "output_file.cpp": [
         ("root", "install -o 1 -m 604 /dev/null a; klock run --output a n echo; test -s a; look", "a", 1, 0o604),
         ("nobody", "klock run --output a n true; look", "a", NOBODY, lambda umask: 0o666 & ~umask),
+        ("nobody", "echo a | klock each --output-dir a/logs n true; look", "a/logs", NOBODY, lambda umask: 0o777 & ~umask),
     ],
     "access.cpp change_owner.cpp": [
         ("nobody", f"{GROUP} n true; look", "group/new", NOBODY, 0o2775),

@@ -25,6 +25,14 @@ TEST(ItemName, TheStoredFormatStaysTheSame) {
   EXPECT_EQ(name_of_item("klock:queue", "{n}"), "{n}:klock%3Aqueue~9f260e03dfbfc44122c9c6d0da227cd435e6c57b");
 }
 
+TEST(ItemName, TheFileOfItsOutputHasNoSlashAndFitsIntoADirectory) {
+  EXPECT_EQ(output_name_of("../in/Az09:-_@+= ~%.csv"), "..%2Fin%2FAz09:-_@+=%20%7E%25.csv.log");
+  EXPECT_EQ(output_name_of(".."), "...log");
+  EXPECT_EQ(output_name_of(std::string(200, 'x')), std::string(200, 'x') + ".log");
+  EXPECT_EQ(output_name_of(std::string(4096, '/')).size(), 204U);
+  EXPECT_NE(output_name_of(std::string(4096, '/')), output_name_of(std::string(4095, '/')));
+}
+
 TEST(ItemName, TheSpellingOfTheBatchIsNormalisedButNotThatOfItems) {
   EXPECT_EQ(name_of_item("a", "cafe\u0301"), name_of_item("a", "caf\u00e9"));
   EXPECT_NE(name_of_item("cafe\u0301"), name_of_item("caf\u00e9"));

@@ -60,6 +60,14 @@ TEST(BatchReport, TheFirstFormatIsReadAndWritten) {
             4000);
 }
 
+TEST(BatchReport, TheOutputOfAFailureIsStoredWithAnyBytes) {
+  BatchReport report = report_with(9, 4, "ab");
+  report.failures.front().output = "50% \xff\x1b[2J";
+  const std::string text = report_text(report, batch_n(), 0);
+  EXPECT_NE(text.find(R"(,"output":"50%25 %FF%1B[2J"})"), text.npos) << text;
+  EXPECT_EQ(parse_report(text, batch_n()), report);
+}
+
 TEST(BatchReport, TheLongestTextsAreCutButLocksAndKeysStayWhole) {
   std::string round;
   for (int i = 0; i < 300; ++i) round += "\xc3\xa4";
@@ -72,7 +80,8 @@ TEST(BatchReport, TheLongestTextsAreCutButLocksAndKeysStayWhole) {
                "n:" + std::string(198, 'l'),
                round + std::string(52, '9'),
                {},
-               std::int64_t{1} << 46};
+               std::int64_t{1} << 46,
+               std::string(k_longest_output, '\xfe')};
   const std::string text = report_text(report, batch_n(), 0);
   EXPECT_LE(text.size(), k_largest_report);
   EXPECT_TRUE(std::ranges::all_of(text, [](char c) { return c == '\n' || (c >= ' ' && c <= '~'); }));

@@ -69,7 +69,7 @@ Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(state, map_shared<CallState>());
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start || !prepare_output_dir(run, batch.request)) return {};
-  batch.drain_request = drain_request(batch.names.batch(), run.plan.claims.front().token.id());
+  batch.id = run.plan.claims.front().token.id();
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};
   prctl(PR_GET_NAME, process_name.data());

@@ -78,10 +78,10 @@ Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context,
 
 // The marks are read last, so that an item that ends in between is not taken for pending.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
-                                 Interrupt interrupt) {
+                                 Interrupt interrupt, const std::optional<MarkerName>& drain_request) {
   KLOCK_TRY(inspection, inspect_locks(batch, context, items, interrupt));
-  KLOCK_TRY(marked, read_marks_and(batch.drain_request, batch, context, items, interrupt));
-  inspection.is_drained = batch.drain_request && marked.back();
+  KLOCK_TRY(marked, read_marks_and(drain_request, batch, context, items, interrupt));
+  inspection.is_drained = drain_request && marked.back();
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
     inspection.states.push_back(marked[i]                           ? ItemState::done

@@ -29,8 +29,8 @@ struct Batch {
   const EachRequest& request;
   const ItemNames names;
   const Items items;
-  int output_fd = -1;                            // of --output
-  std::optional<MarkerName> drain_request = {};  // where the call looks for that request; a dry run has none
+  int output_fd = -1;   // of --output
+  std::string id = {};  // of the call's own claim
 
  private:
   const std::string key_;  // the version of a file follows
@@ -45,15 +45,16 @@ struct Inspection {
   std::vector<LockState> locks;           // likewise; all are free for a user who may not inspect locks
   std::optional<Pause> pause;             // of NAME
   std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
-  bool is_drained = false;                // Batch::drain_request exists
+  bool is_drained = false;                // see inspect_items()
 };
 
 // These functions only read, and each request may take --store-timeout. `items` are at most
 // k_items_per_request. An item without a key is always pending. Errors: the store's.
 Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context, const Items& items,
                                      Interrupt interrupt);
+// Reads `drain_request` in one request with the marks.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
-                                 Interrupt interrupt);
+                                 Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
 
 // Removes the marks of `items`, and returns how many there were. Otherwise like read_marks().
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);

@@ -2,6 +2,7 @@
 #include "app/each/dispatcher.hpp"
 
 #include "app/acquire/overdue.hpp"
+#include "app/each/drain.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/workers.hpp"
 #include "app/wait/waiting.hpp"
@@ -103,7 +104,13 @@ class Dispatcher {
 
   Status inspect() {
     keep_connection();
-    KLOCK_TRY(found, inspect_items(batch_, context_, schedule_.items_to_inspect(), interrupt_));
+    auto inspection =
+        inspect_items(batch_, context_, schedule_.items_to_inspect(), interrupt_, drain_request_);
+    // A user's rights may leave out the key of the request. The step then comes again, without that key.
+    if (!inspection && inspection.error().kind == ErrorKind::refused &&
+        std::exchange(drain_request_, std::nullopt))
+      return {};
+    KLOCK_TRY(found, std::move(inspection));
     for (std::size_t i = 0; i < found.states.size(); ++i) {
       // A run joins the hold of its caller.
       if (found.states[i] == ItemState::running && is_among(found.locks[i].holders, callers_))
@@ -130,14 +137,14 @@ class Dispatcher {
   // The request holds even if its sender cannot be read.
   void drain() {
     schedule_.halt();
-    const auto& [lock, key] = *batch_.drain_request;
+    const auto& [lock, key] = *drain_request_;
     const auto request = context_.store->facets().markers->marker(lock, key, context_.deadline());
     drained_by_ = request && *request ? (*request)->who : ProcessInfo();
   }
 
   // A request that stays expires, and concerns no other call.
   void forget_drain_request() const {
-    const auto& [lock, key] = *batch_.drain_request;
+    const auto& [lock, key] = *drain_request_;
     static_cast<void>(context_.store->facets().markers->clear_marker(lock, key, context_.deadline()));
   }
 
@@ -275,6 +282,7 @@ class Dispatcher {
   Workers workers_{batch_, context_, signals_};
   ProgressLine progress_{context_.say, batch_.request};
 
+  std::optional<MarkerName> drain_request_ = drain_request(batch_.names.batch(), batch_.id);
   std::optional<KeptConnection> connection_;
   Instant idle_at_{};
   int idle_inspections_ = 0;

@@ -2,6 +2,7 @@
 // `klock force-release`: asks the holders of a lock to stop and waits for them, or removes their holds.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
+#include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
@@ -24,11 +25,10 @@ namespace {
 
 class ForcedRelease {
  public:
-  ForcedRelease(const ForceReleaseRequest& request, const Context& context, LockName lock)
+  ForcedRelease(const ForceReleaseRequest& request, const Context& context)
       : request_(request),
         context_(context),
         store_(*context.store),
-        lock_(std::move(lock)),
         stop_request_{who_am_i(), request.reason} {}
 
   // Asks all holders first and then waits, so that -w limits the total time.
@@ -49,6 +49,7 @@ class ForcedRelease {
       tell(of(holder) + what, hint);
     };
     KLOCK_TRY(in_time, await_stop({context_, lock_, stop_request_, tell_of}, std::move(asked), seen_at_));
+    if (is_item_) tell_of_item();
     return in_time ? worst_ : k_exit_busy;
   }
 
@@ -68,12 +69,24 @@ class ForcedRelease {
   }
 
   Result<LockState> choose_lock() {
+    auto typed = lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key);
+    if (!typed) return choose_item(Unexpected(std::move(typed).error()));
+    lock_ = *std::move(typed);
     KLOCK_TRY(state, choose_spelling());
     if (request_.key || state.occupancy != Occupancy::free) return state;
     KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), Interrupt{}));
-    if (others.empty()) return state;
+    if (others.empty()) return state.is_in_use() ? state : choose_item(std::move(state));
     KLOCK_TRY(other, only_one_of(context_, others));
     lock_ = std::move(other);
+    return choose_spelling();
+  }
+
+  // Returns `otherwise` unless the argument spells an item.
+  Result<LockState> choose_item(Result<LockState> otherwise) {
+    KLOCK_TRY(item, request_.key ? std::nullopt : item_spelled_as(context_, request_.name));
+    if (!item) return otherwise;
+    lock_ = *std::move(item);
+    is_item_ = true;
     return choose_spelling();
   }
 
@@ -86,6 +99,7 @@ class ForcedRelease {
       tell_of_free_lock();
     else if (state.holders.empty())
       no("its holder has just changed", "try again");
+    is_item_ = is_item_ || is_item_of_call(context_, state);
     several_ = state.holders.size() > 1;
     for (Holder& holder : state.holders) {
       const char* how = holder.cooldown ? "kept taken by --min-hold after " : "held by ";
@@ -124,6 +138,12 @@ class ForcedRelease {
     const std::string hint =
         "to keep the job from starting, run '" + context_.command("pause", job) + "' first";
     (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, what, store_.describe(), hint));
+  }
+
+  void tell_of_item() const {
+    tell("another call may start the item again, unless it is paused",
+         "to pause the item, run '" + context_.command("pause", lock_arguments(lock_.name, {}, "--for 12h")) +
+             "'");
   }
 
   bool is_refused(const Holder& holder) {
@@ -266,6 +286,7 @@ class ForcedRelease {
   std::vector<Holder> holders_;
   Instant seen_at_{};     // the time just before we read the holders from the store
   bool several_ = false;  // there is more than one holder
+  bool is_item_ = false;  // of `klock each`
   int worst_ = k_exit_ok;
 };
 
@@ -275,15 +296,13 @@ int force_release(const ForceReleaseRequest& request) {
   const auto context = open_context(request.flags, "force-release");
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto fail = [&](const Error& error) { return context->fail(request.name, error); };
-  auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
-  if (!lock) return fail(lock.error());
   if (request.now && request.stale)
     return fail({ErrorKind::usage, "--now and --stale cannot be used together",
                  "--stale removes only what is proven dead"});
   if (!request.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0))
     return fail({ErrorKind::usage, "there is no terminal to ask for confirmation",
                  "add --yes, and --id to name the hold you mean"});
-  const auto status = ForcedRelease(request, *context, std::move(*lock)).run();
+  const auto status = ForcedRelease(request, *context).run();
   return status ? *status : fail(status.error());
 }
 

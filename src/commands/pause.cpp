@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock pause` and `klock resume`: keep everybody from getting a lock for a while.
 #include "app/jobs/idle_wait.hpp"
+#include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "commands/commands.hpp"
@@ -77,15 +78,37 @@ class PauseChange {
     return std::move(state.pause);
   }
 
+  bool may_be_pattern(const std::string& argument) const {
+    return argument.find_first_of("*?[") != argument.npos && !request_.key;
+  }
+
   Result<Selection> select(const std::string& argument) const {
+    KLOCK_TRY(item,
+              may_be_pattern(argument) || request_.key ? std::nullopt : item_spelled_as(context_, argument));
+    return item ? select_item(argument, *item) : select_jobs(argument);
+  }
+
+  // The typed name may be a lock too, which nobody uses just now. So that name is selected as well.
+  Result<Selection> select_item(const std::string& argument, const LockName& item) const {
+    Selection selection{argument, false, {{{item, true}}}};
+    const auto named = job_named(context_, argument, {});
+    if (!named && named.error().kind == ErrorKind::usage) return selection;
+    KLOCK_CHECK(named);
+    const auto state = context_.store->inspect(named->lock, context_.deadline(), {});
+    if (!state && state.error().kind != ErrorKind::refused) KLOCK_CHECK(state);
+    if (state && state->is_in_use()) return select_jobs(argument);
+    if (make_lock_name(context_.settings.prefix.value, argument, {})) selection.jobs.push_back({*named});
+    return selection;
+  }
+
+  Result<Selection> select_jobs(const std::string& argument) const {
     const auto named = job_named(context_, argument, request_.key);
-    const bool may_be_pattern = argument.find_first_of("*?[") != argument.npos && !request_.key;
     const bool has_star = argument.find('*') != argument.npos;
-    if (!named && (!may_be_pattern || named.error().kind != ErrorKind::usage)) KLOCK_CHECK(named);
+    if (!named && (!may_be_pattern(argument) || named.error().kind != ErrorKind::usage)) KLOCK_CHECK(named);
     Selection selection{argument, has_star, {}};
     if (named) {
       const Selection literal{argument, false, {{*named}}};
-      if (!may_be_pattern || named->has_run) return literal;
+      if (!may_be_pattern(argument) || named->has_run) return literal;
       KLOCK_TRY(pause, resumes() && has_star ? pause_of(*named) : std::nullopt);
       if (pause) return literal;
       if (!has_star) selection = literal;

@@ -2,6 +2,7 @@
 // `klock status`: shows who holds the named locks, and who waits for them, and how far a batch is.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
+#include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
@@ -20,27 +21,45 @@
 namespace klock {
 namespace {
 
+Result<std::vector<LockState>> inspect_name(const Context& context, const StatusRequest& request,
+                                            const std::string& name,
+                                            std::optional<std::vector<LockState>>& listed) {
+  // Listing all locks costs more than listing one name, but less than listing many names one by one.
+  const bool lists_once = request.names.size() > 8;
+  KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
+  KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, context.deadline(), {}));
+  if (!request.key && found.front().occupancy == Occupancy::free) {
+    const Instant deadline = context.deadline();
+    KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
+                                 : locks_listed_as(context, lock, deadline, Interrupt{}));
+    if (!others.empty()) return others;
+    warn_of_hidden_file(context, name);
+  } else if (!request.key) {
+    KLOCK_TRY(file, held_file_of(context, lock, context.deadline(), {}));
+    if (file) found.push_back(*std::move(file));
+  }
+  return found;
+}
+
+// A job that has the typed name keeps its last run, unless the item's lock is in use.
+Result<std::vector<LockState>> inspect_name_or_item(const Context& context, const StatusRequest& request,
+                                                    const std::string& name,
+                                                    std::optional<std::vector<LockState>>& listed) {
+  auto found = inspect_name(context, request, name, listed);
+  if (request.key || (found ? found->front().is_in_use() : is_transient(found.error().kind))) return found;
+  KLOCK_TRY(item, item_spelled_as(context, name));
+  if (!item) return found;
+  KLOCK_TRY(state, context.store->inspect(*item, context.deadline(), {}));
+  if (found && !state.is_in_use() && has_run(context, found->front().lock.name).value_or(false)) return found;
+  return std::vector{std::move(state)};
+}
+
 Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request,
                                              std::optional<std::vector<LockState>>& listed) {
   if (request.names.empty()) return context.store->list({}, context.deadline(), {});
   std::vector<LockState> states;
-  // Listing all locks costs more than listing one name, but less than listing many names one by one.
-  const bool lists_once = request.names.size() > 8;
   for (const std::string& name : request.names) {
-    KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
-    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, context.deadline(), {}));
-    if (!request.key && found.front().occupancy == Occupancy::free) {
-      const Instant deadline = context.deadline();
-      KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
-                                   : locks_listed_as(context, lock, deadline, Interrupt{}));
-      if (others.empty())
-        warn_of_hidden_file(context, name);
-      else
-        found = std::move(others);
-    } else if (!request.key) {
-      KLOCK_TRY(file, held_file_of(context, lock, context.deadline(), {}));
-      if (file) found.push_back(*std::move(file));
-    }
+    KLOCK_TRY(found, inspect_name_or_item(context, request, name, listed));
     for (LockState& state : found) states.push_back(std::move(state));
   }
   return states;

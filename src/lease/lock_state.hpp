@@ -102,6 +102,8 @@ struct LockState {
   std::size_t servers = 0;          // how many servers vote; 0: the store does not vote
   std::size_t answered = 0;         // how many of them answered
   std::optional<Pause> pause = {};  // LockStore::list() may leave it out
+
+  bool is_in_use() const { return occupancy != Occupancy::free || !waiters.empty(); }
 };
 
 // The waiters of `states`, each with its lock. A run that waits for several items of a pool appears once.

@@ -4,7 +4,6 @@
 #include "app/lookup/flock_state.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
-#include "lease/jobs/job_record.hpp"
 
 #include <algorithm>
 
@@ -152,6 +151,18 @@ std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName
   JobStatus& job = jobs->front();
   if (job.current && job.current->key == lock.key) job.current.reset();
   return std::move(job);
+}
+
+// A reader of Redis may have the right to read all records, but not a single one.
+Result<StoredJobs> read_records(const Context& context, const std::string& name, Interrupt interrupt) {
+  auto stored = context.store->facets().jobs->read_jobs(name, context.deadline(), interrupt);
+  if (stored || stored.error().kind != ErrorKind::refused) return stored;
+  return name.empty() ? StoredJobs() : read_records(context, {}, interrupt);
+}
+
+Result<bool> has_run(const Context& context, const std::string& name) {
+  KLOCK_TRY(stored, read_records(context, name));
+  return parse_job(stored.records[name]).first_start_ms.has_value();
 }
 
 std::string arguments_for_lock(const Context& context, const std::string& name, const std::string& key,

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/context.hpp"
+#include "lease/jobs/job_record.hpp"
 #include "lease/jobs/job_status.hpp"
 
 namespace klock {
@@ -20,6 +21,12 @@ Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vect
 // record, or if the store does not tell. JobStatus::current is set only for a run under another lock.
 std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName& lock,
                                           const std::optional<std::string>& key);
+
+// The records of jobs, among which is that of `name` if it has one; all records if `name` is empty. A user
+// who may not read them gets none.
+Result<StoredJobs> read_records(const Context& context, const std::string& name, Interrupt interrupt = {});
+// Whether read_records() shows that a run of the job `name` has started.
+Result<bool> has_run(const Context& context, const std::string& name);
 
 // The arguments, quoted for a shell, by which `status` and `force-release` find the lock `key` of a run of
 // the job `name`. See lock_arguments() for `options`.

@@ -54,6 +54,17 @@ LockName ItemNames::lock_of(std::string_view item) const {
   return *make_lock_name(prefix_, with_digest(item), {});
 }
 
+// A cut name does not give its item back, and falls short of the limit by less than one escape.
+bool ItemNames::is_encoded(std::string_view text) const {
+  const std::string_view head = text.substr(0, text.find('~'));
+  const std::string name = batch_.name + ':' + std::string(text);
+  const auto item = percent_decode(head);
+  if (!item || name.size() > k_longest_item_name) return false;
+  const bool has_digest = text.size() == head.size() + 1 + k_item_digest_size &&
+                          text.find_first_not_of("0123456789abcdef", head.size() + 1) == text.npos;
+  return (has_digest && name.size() + 3 > k_longest_item_name) || lock_of(*item).name == name;
+}
+
 std::string output_name_of(std::string_view item) {
   std::string name;
   if (!append_encoded(name, item, ".:-_@+=", k_longest_item_name)) name = cut_with_digest({}, item, ".-_@+=");

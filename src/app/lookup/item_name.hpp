@@ -15,6 +15,8 @@ class ItemNames {
   const LockName& batch() const { return batch_; }  // the lock NAME
   // `item` may have any bytes. Different items get different locks, which make_lock_name() leaves unchanged.
   LockName lock_of(std::string_view item) const;
+  // Whether the name of some item's lock is the batch's name, a colon and `text`.
+  bool is_encoded(std::string_view text) const;
 
  private:
   ItemNames(std::string prefix, LockName batch) : prefix_(std::move(prefix)), batch_(std::move(batch)) {}

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/reports/batch_lookup.hpp"
 
+#include "app/jobs/job_lookup.hpp"
+
 #include <algorithm>
 
 namespace klock {
@@ -75,19 +77,12 @@ Status combine_reports(const Context& context, std::vector<ReportedJob>& found, 
   return {};
 }
 
-// Only a job's record tells whether its last reports count. A reader of Redis may have the right to read all
-// records, but not a single one.
+// Only a job's record tells whether its last reports count.
 Status add_records(const Context& context, const std::vector<ReportedJob>& found, Interrupt interrupt) {
   if (std::ranges::all_of(found, [](const ReportedJob& one) { return one.reports.last.empty(); })) return {};
-  JobStore& store = *context.store->facets().jobs;
-  const auto is_refused = [](const auto& read) { return !read && read.error().kind == ErrorKind::refused; };
-  const std::string only = found.size() == 1 ? found.front().job->lock.name : "";
-  auto stored = store.read_jobs(only, context.deadline(), interrupt);
-  if (is_refused(stored) && !only.empty()) stored = store.read_jobs({}, context.deadline(), interrupt);
-  if (is_refused(stored)) return {};
-  KLOCK_CHECK(stored);
+  KLOCK_TRY(stored, read_records(context, found.size() == 1 ? found.front().job->lock.name : "", interrupt));
   for (const ReportedJob& one : found) {
-    JobStatus job = job_status(parse_job(stored->records[one.job->lock.name]), {}, {}, stored->now_ms);
+    JobStatus job = job_status(parse_job(stored.records[one.job->lock.name]), {}, {}, stored.now_ms);
     job.lock = one.job->lock;
     *one.job = std::move(job);
   }

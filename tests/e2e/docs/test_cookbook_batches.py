@@ -67,6 +67,18 @@ def test_a_wider_call_takes_over_and_no_item_runs_twice(kitchen):
     assert not kitchen.left_out("Change the number of parallel items")
 
 
+def test_a_hung_item_is_stopped_and_the_waiting_call_leaves_it(kitchen):
+    (lines,) = blocks("Stop a hung item for good")
+    kitchen.klock.let("a")
+    calls = []
+    for count in 1, 2:
+        calls.append(kitchen.start("sh", "-c", "printf '%s\\n' 'in/Orders March.csv' a | klock each import fill"))
+        await_items(kitchen, count)
+    assert kitchen.shell("set -e; " + lines).status == 0
+    assert [call.wait() for call in calls] == [123, 75] and len(kitchen.logged()) == 2
+    assert not kitchen.left_out("Stop a hung item for good")
+
+
 def test_a_stopped_service_finishes_its_items(kitchen):
     (unit,) = blocks("A batch as a systemd service")
     parsed = configparser.ConfigParser(interpolation=None)

@@ -42,8 +42,8 @@ def test_the_table_has_all_its_rows():
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
 def test_a_line_of_the_table_does_what_xargs_or_parallel_does(kitchen, tmp_path, theirs, ours):
     assert shutil.which(theirs.split()[0])
-    for name in "load", "convert":
-        kitchen.logs(name, 'test "$1" != in/bad,2.gz')
+    kitchen.logs("load", 'test "$1" != in/bad,2.gz')
+    kitchen.logs("convert", 'touch "$2"')
     kitchen.program("psql", f"cat >>{kitchen.log}")
     expected = effects(kitchen, theirs, tmp_path / "theirs")
     assert effects(kitchen, ours, tmp_path / "ours") == expected and expected != effects(kitchen, "true", tmp_path / "nothing")

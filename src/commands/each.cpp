@@ -19,7 +19,7 @@
 namespace klock {
 namespace {
 
-// What the options say about the command is for the items, each of which has a guard of its own.
+// What the options say about the command is for the items, which have guards of their own.
 void plan_call(Plan& plan) {
   plan.missing.reset();
   plan.claims.front().job->is_reader = false;

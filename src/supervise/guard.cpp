@@ -67,6 +67,7 @@ struct CommandState {
   bool keep_leader_ = true;  // leave the dead command unreaped, so that its group id is not reused
   pid_t command_ = 0;
   bool command_dead_ = false;
+  bool shows_done_ = false;  // see k_guard_done_signal
   int status_ = 0;
   Leftover leftover_ = Leftover::none;
   StopCause cause_ = StopCause::none;
@@ -85,7 +86,7 @@ struct CommandState {
 
 class Guard : private CommandState {
  public:
-  Guard(Fd socket, GuardState& shared, const JobOptions& options, const DeadMansSwitch& last_resort)
+  Guard(Fd socket, GuardState& shared, JobOptions& options, const DeadMansSwitch& last_resort)
       : socket_(std::move(socket)), shared_(shared), options_(options), last_resort_(last_resort) {}
   [[noreturn]] void run();
 
@@ -99,6 +100,8 @@ class Guard : private CommandState {
   bool take_holds(const msghdr& packet, std::size_t count);
   void read_messages(short events);
   void start(const GuardMessage& message);
+  void read_later_run();
+  void detach();
   [[noreturn]] void not_started(int error);
   void take_signal();
   void forward_once(int signal, bool direct);
@@ -124,6 +127,7 @@ class Guard : private CommandState {
   void finish_when_all_dead(Instant now);
   bool has_waited_for_keepers(Instant now);
   bool has_missed_a_process() const;
+  bool can_serve_again() const;
   void finish();
   void await_hand_over();
   void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
@@ -138,7 +142,7 @@ class Guard : private CommandState {
   bool outlived_ = false;
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
-  const JobOptions& options_;
+  JobOptions& options_;
   const DeadMansSwitch& last_resort_;
   std::optional<Instant> armed_for_ = k_never;  // the time `timer_` is set to; nullopt once it has fired
   Instant max_hold_at_ = k_never;
@@ -261,6 +265,7 @@ void Guard::start(const GuardMessage& message) {
     _exit(0);
   }
   if (options_.max_hold > Duration::zero() && max_hold_at_ == k_never) max_hold_at_ = now + options_.max_hold;
+  read_later_run();
   const int output = message.has_output != 0 ? holds_.back().get() : -1;
   const Program program = at_check_ ? Program{options_.check, options_.check_program, output, true}
                                     : Program{options_.argv, options_.program, output};
@@ -274,7 +279,21 @@ void Guard::start(const GuardMessage& message) {
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.report_start) report(ReportKind::started, command_);
-  if (at_check_) return close_klock_descriptors();
+  if (!at_check_ && !options_.on_later_run) return detach();
+  // The next command needs the inherited descriptors too.
+  if (!closed_) close_klock_descriptors();
+}
+
+void Guard::read_later_run() {
+  if (shared_.duty != GuardDuty::later_run) return;
+  const std::vector<char*> texts = shared_.later_run.texts();
+  options_.note = texts.at(0);
+  options_.program = texts.at(1);
+  options_.argv.assign(texts.begin() + 2, texts.end());
+}
+
+// Closes the caller's descriptors, so that we hold no pipe open after the command.
+void Guard::detach() {
   // Descriptor 2 is the caller's stderr only if it is not close-on-exec.
   if (options_.on_outlived && fcntl(STDERR_FILENO, F_GETFD) == 0)
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
@@ -331,7 +350,11 @@ void Guard::forward(int signal) {
 
 void Guard::on_klock_gone() {
   socket_.reset();
+  if (shared_.duty == GuardDuty::idle) _exit(0);
+  read_later_run();
+  if (shared_.duty == GuardDuty::later_run) options_.on_later_run(options_.note);
   if (command_ == 0) leave();
+  if (options_.on_later_run) detach();
   if (options_.make_label) label_ = above_stdio(options_.make_label());
 }
 
@@ -413,7 +436,8 @@ void Guard::on_child(const siginfo_t& info) {
   status_ = wait_status(info);
   command_dead_ = true;
   // Once the zombie is reaped, an orphan of the command would look like the child that we wait for.
-  if (!options_.tree && !at_check_ && has_living_child()) signal(k_guard_done_signal, SIG_IGN);
+  shows_done_ = !options_.tree && !at_check_ && has_living_child();
+  if (shows_done_) signal(k_guard_done_signal, SIG_IGN);
   end_interrupted_steps();
   if (!options_.tree && has_living_child()) leftover_ = Leftover::after_end;
   if (keep_leader_) return;
@@ -534,6 +558,13 @@ bool Guard::has_missed_a_process() const {
   return (cause_ != StopCause::none || killing_ || (asked_to_end_ && !has_timed_out_)) && has_living_child();
 }
 
+// A process that is left, even a zombie, would count as part of the next command.
+bool Guard::can_serve_again() const {
+  siginfo_t child{};
+  return options_.on_later_run && cause_ == StopCause::none && !asked_to_end_ && !shows_done_ &&
+         waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) != 0;
+}
+
 void Guard::finish() {
   last_resort_.disarm();
   if (keep_leader_) reap(command_);
@@ -552,9 +583,14 @@ void Guard::finish() {
   if (options_.on_stopped && (cause_ != StopCause::none || has_living_child())) kill(getppid(), SIGCONT);
   if (!at_check_) holds_.clear();
   shared_.stays.store(options_.on_stopped && cause_ == StopCause::none && klock_ != 0 && has_living_child());
+  const bool goes_idle = !at_check_ && can_serve_again();
+  if (goes_idle) {
+    max_hold_at_ = k_never;
+    shared_.duty = GuardDuty::idle;
+  }
   report(ReportKind::ended, status_);
   await_hand_over();
-  if (!std::exchange(at_check_, false)) _exit(0);
+  if (!std::exchange(at_check_, false) && !goes_idle) _exit(0);
   static_cast<CommandState&>(*this) = CommandState{};
 }
 
@@ -577,8 +613,7 @@ void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
 
 }  // namespace
 
-void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options,
-                  const DeadMansSwitch& last_resort) {
+void be_the_guard(Fd socket, GuardState& shared, JobOptions& options, const DeadMansSwitch& last_resort) {
   Guard(std::move(socket), shared, options, last_resort).run();
 }
 

@@ -11,8 +11,8 @@ namespace klock {
 
 // The guard's main function, called right after the fork. `socket` is the guard's end of the socket to the
 // klock process. The other arguments are not copied, so they must stay valid. The guard closes the
-// descriptors that klock has opened, and keeps the inherited ones until the command has got them.
-[[noreturn]] void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options,
+// descriptors that klock has opened, and keeps the inherited ones until its last command has got them.
+[[noreturn]] void be_the_guard(Fd socket, GuardState& shared, JobOptions& options,
                                const DeadMansSwitch& last_resort);
 
 }  // namespace klock

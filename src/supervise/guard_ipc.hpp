@@ -12,8 +12,39 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 
 namespace klock {
+
+// Texts in shared memory, each of which ends in NUL. Only the used part takes up memory.
+class SharedTexts {
+ public:
+  // Returns false, and leaves the content undefined, if the texts do not fit.
+  bool assign(const std::vector<std::string>& texts) {
+    std::size_t used = 0;
+    for (const std::string& text : texts) {
+      if (text.size() >= bytes_.size() - used) return false;
+      std::memcpy(bytes_.data() + used, text.c_str(), text.size() + 1);
+      used += text.size() + 1;
+    }
+    size_.store(used);
+    return true;
+  }
+
+  std::vector<char*> texts() {
+    std::vector<char*> found;
+    char* const end = bytes_.data() + size_.load();
+    for (char* text = bytes_.data(); text < end; text += std::strlen(text) + 1) found.push_back(text);
+    return found;
+  }
+
+ private:
+  std::atomic<std::size_t> size_{0};
+  std::array<char, 32 * 1024> bytes_;
+};
+
+// Whom a guard serves: the run that has forked it, nobody, or the run of GuardState::later_run.
+enum class GuardDuty : std::uint8_t { first_run, idle, later_run };
 
 // The memory that the klock process and the guard share. It has what each must know without a message,
 // because the other may be frozen or dead.
@@ -29,9 +60,11 @@ struct GuardState {
   std::atomic<bool> in_group{false};  // the command has entered its process group
   // The signals that were pending for klock when the command entered klock's group; HUP is bit 0.
   std::atomic<std::uint64_t> missed{0};
-  std::atomic<int> exec_error{0};                  // the errno of a failed exec
-  std::atomic<std::uint32_t> environment_size{0};  // used bytes of `environment`
-  std::array<char, 32 * 1024> environment;         // NAME=VALUE\0...; only the used part takes up memory
+  std::atomic<int> exec_error{0};  // the errno of a failed exec
+  std::atomic<GuardDuty> duty{
+      GuardDuty::first_run};  // the guard sets `idle`, and the klock process ends that
+  SharedTexts environment;    // NAME=VALUE
+  SharedTexts later_run;      // of its JobOptions: `note`, `program`, and then `argv`
 
   Duration kill_after(const JobOptions& options) const {
     return std::min(options.kill_after, Duration(most_kill_after_ns.load(std::memory_order_relaxed)));

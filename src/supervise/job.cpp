@@ -72,6 +72,7 @@ struct Job::Impl {
   Impl(JobOptions with, SharedMemory<GuardState> mapping)
       : options(std::move(with)), shared(std::move(mapping)) {}
 
+  bool begin_later_run(JobOptions& later);
   void resume_guard() const;
   Status write_message(GuardMessage message, const std::vector<int>& fds) const;
   Status send(GuardMessage message, const std::vector<int>& fds = {}) const;
@@ -86,7 +87,7 @@ struct Job::Impl {
   void stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const;
   void take_terminal_back();
 
-  const JobOptions options;
+  JobOptions options;
   const SharedMemory<GuardState> shared;
   const DeadMansSwitch last_resort;
   Fd socket;
@@ -94,6 +95,8 @@ struct Job::Impl {
   std::vector<int> early_signals;  // signals that came before start()
   sigset_t pending_at_start{};     // signals that reached us before the command had entered our group
   std::atomic<std::uint64_t> sent_files{0};  // digest_of_files() of the descriptors that the guard has
+  // The guard may not have read a signal, a stop or a descriptor yet, which must not meet a later run.
+  mutable std::atomic<bool> is_disturbed{false};
   bool start_called = false;
   bool shares_group = false;  // the command runs in our own group
   bool over = false;          // next_event() has returned the last event of this start
@@ -102,7 +105,9 @@ struct Job::Impl {
 
 Job::Job(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
-Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
+Result<std::unique_ptr<Job>> Job::prepare(JobOptions options, std::unique_ptr<Job> earlier) {
+  if (earlier && earlier->is_guard_idle() && earlier->impl_->begin_later_run(options)) return earlier;
+  earlier.reset();
   if (options.tree && prctl(PR_SET_CHILD_SUBREAPER, 1) != 0)
     return system_failure("--tree needs prctl(PR_SET_CHILD_SUBREAPER)", errno);
   KLOCK_CHECK(check_calls_for_waiting());
@@ -120,6 +125,20 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
   // If the guard dies, its orphans become our children, so that we can stop them.
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   return std::unique_ptr<Job>(new Job(std::move(impl)));
+}
+
+// The duty changes last, so that the guard finds a whole run or none, wherever we may die.
+bool Job::Impl::begin_later_run(JobOptions& later) {
+  std::vector<std::string> texts{later.note, later.program};
+  texts.insert(texts.end(), later.argv.begin(), later.argv.end());
+  pollfd death{socket.get(), POLLIN, 0};
+  if (later.tree != options.tree || poll(&death, 1, 0) != 0 || !shared->later_run.assign(texts)) return false;
+  options = std::move(later);
+  start_called = over = false;
+  shared->deadline_ns.store(INT64_MAX);
+  shared->most_kill_after_ns.store(INT64_MAX);
+  shared->duty.store(GuardDuty::later_run);
+  return true;
 }
 
 Job::~Job() {
@@ -140,15 +159,8 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   GuardState& shared = *impl.shared;
   shared.command.store(0);  // forget the pid of the check, if one has run
   shared.in_group.store(false);
-  std::size_t used = 0;
-  for (const std::string& variable : environment) {
-    const std::size_t size = variable.size() + 1;
-    if (size > shared.environment.size() - used)
-      return failure(ErrorKind::system, "the command's environment is too large");
-    std::memcpy(shared.environment.data() + used, variable.c_str(), size);
-    used += size;
-  }
-  shared.environment_size.store(static_cast<std::uint32_t>(used));
+  if (!shared.environment.assign(environment))
+    return failure(ErrorKind::system, "the command's environment is too large");
   extend(deadline);
   impl.shares_group = in_foreground();
   impl.sent_files.store(digest_of_files(hold_fds));
@@ -249,6 +261,11 @@ bool Job::is_guard_staying() const {
   return impl_->shared->stays.load();
 }
 
+bool Job::is_guard_idle() const {
+  const GuardState& shared = *impl_->shared;
+  return impl_->guard != 0 && shared.duty == GuardDuty::idle && shared.passed_on == 0 && !impl_->is_disturbed;
+}
+
 int Job::event_fd() const {
   return impl_->socket.get();
 }
@@ -281,6 +298,7 @@ Status Job::Impl::send(GuardMessage message, const std::vector<int>& fds) const 
 }
 
 Status Job::Impl::write_message(GuardMessage message, const std::vector<int>& fds) const {
+  if (message.kind != GuardMessageKind::start) is_disturbed = true;
   iovec data{&message, sizeof message};
   msghdr packet{};
   packet.msg_iov = &data;

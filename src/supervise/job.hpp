@@ -79,6 +79,12 @@ struct JobOptions {
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
   // Likewise, but in place of a report of Leftover::missed. It needs on_outlived to be set too.
   std::function<void()> on_missed;
+
+  // If set, the guard stays after a command that has ended undisturbed and has left no process behind, and
+  // can serve a further run; see Job::prepare(). Such a guard has the memory and the callbacks of its first
+  // run. So before it calls any of the others for a later run, it calls this one with the `note` of that run.
+  std::function<void(const std::string& note)> on_later_run;
+  std::string note;  // without a NUL
 };
 
 inline constexpr std::size_t k_most_holds = 64;
@@ -124,7 +130,10 @@ class Job {
  public:
   // Forks the guard; call it while the process has one thread. Signals must be blocked already (signals.hpp).
   // Makes this process a subreaper. Errors: system.
-  static Result<std::unique_ptr<Job>> prepare(JobOptions options);
+  //
+  // If there is an `earlier` job, takes over its guard if possible, which saves the fork. The options must
+  // then be the same as those of `earlier`, except `argv`, `program`, `tree` and `note`.
+  static Result<std::unique_ptr<Job>> prepare(JobOptions options, std::unique_ptr<Job> earlier = {});
 
   // Closes the socket to the guard and waits until the guard has ended. If a command still runs, the guard
   // stops it and then calls on_klock_gone, as if this process had died. The guard also calls on_klock_gone
@@ -183,6 +192,10 @@ class Job {
   // After the last event: whether the guard stays until this object is destroyed, so as to call on_klock_gone
   // if we die. It does so if on_stopped is set, and a command that was not stopped has left processes behind.
   bool is_guard_staying() const;
+
+  // After the last event: whether the guard waits for a further run (JobOptions::on_later_run). Such a guard
+  // does nothing if this process dies, so the object may be kept after the release.
+  bool is_guard_idle() const;
 
   int event_fd() const;  // readable when next_event() has something to do
   // Returns the next event, or nullopt if there is none yet. If it finds the guard dead, it blocks: this

@@ -39,10 +39,7 @@ bool same_variable(std::string_view a, std::string_view b) {
 
 // Our environment plus the variables in `shared`, which replace any of the same name.
 Pointers merge_environment(GuardState& shared) {
-  Pointers merged;
-  char* const end = shared.environment.data() + shared.environment_size.load();
-  for (char* text = shared.environment.data(); text < end; text += std::strlen(text) + 1)
-    merged.push_back(text);
+  Pointers merged = shared.environment.texts();
   const auto added = merged.size();
   for (char** variable = environ; variable != nullptr && *variable != nullptr; ++variable) {
     bool replaced = false;

@@ -5,6 +5,7 @@
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
 #include "lease/jobs/batch_report.hpp"
+#include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 #include "util/text/unicode.hpp"
 
@@ -155,31 +156,46 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
                     Error{kind, "the mark of an item is not confirmed, so no further item was started"}};
 }
 
-Result<ItemResult> item_steps(const Batch& batch, Run& run, std::string_view item, int kept_fd,
-                              const std::function<void()>& on_acquired) {
+// Lets the guard serve later items too. In the guard's memory, `run` and `request` stay those of its first
+// item until on_later_run changes them.
+void plan_later_items(const Batch& batch, Run& run, RunRequest& request, std::string_view item) {
+  JobOptions& job = run.plan.job;
+  job.note = run.plan.claims.front().token.value + ' ' + std::to_string(batch.position_of(item));
+  job.on_later_run = [&](const std::string& note) {
+    const std::size_t space = note.find(' ');
+    request = request_for_item(batch, batch.items.at(*to_number<std::size_t>(note.substr(space + 1))));
+    replan_claim(run.plan, request, run.settings, {note.substr(0, space)});
+  };
+}
+
+Result<ItemResult> item_steps(const Batch& batch, Run& run, RunRequest& request, std::string_view item,
+                              WorkerState& worker) {
   std::optional<Plan::Missing> missing;
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
   if (missing) return report_missing_program(batch, run, *missing);
   run.plan.output_fd = batch.output_fd;
-  run.plan.job.kept_fds = {kept_fd};
+  run.plan.job.kept_fds = {worker.kept_fd};
+  plan_later_items(batch, run, request, item);
+  run.earlier_job = std::move(worker.idle_job);
   KLOCK_TRY(refusal, try_item_lock(run));
   if (refusal) return ItemResult{*refusal};
-  on_acquired();
+  worker.on_acquired();
   return work_on_item(batch, run, item);
 }
 
 }  // namespace
 
 ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
-                    std::string_view item, int kept_fd, const std::function<void()>& on_acquired) {
+                    std::string_view item, WorkerState& worker) {
   auto reader = signals.reopen();
   if (!reader) return {.error = reader.error()};
   // A signal from before the start is not for this command. The dispatcher knows whether it ends the call.
   if (reader->take()) return {};
-  const RunRequest request = request_for_item(batch, item);
+  RunRequest request = request_for_item(batch, item);
   if (!request.once) return end_for_file(batch, context, item, *batch.file_of(item));
   Run run{request, context.settings, *reader, FallbackPolicy(context)};
-  auto result = item_steps(batch, run, item, kept_fd, on_acquired);
+  auto result = item_steps(batch, run, request, item, worker);
+  if (run.job && run.job->is_guard_idle()) worker.idle_job = std::move(run.job);
   if (result && result->end == ItemEnd::failed)
     result->output = shortened(run.output.last_line(), k_longest_output);
   return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "app/each/batch.hpp"
+#include "supervise/job.hpp"
 #include "supervise/signals.hpp"
 
 namespace klock {
@@ -14,10 +15,16 @@ struct ItemResult {
   std::string output = {};  // of a failure with --output-dir: the last line, k_longest_output bytes at most
 };
 
-// Blocks until the item's processes have ended and its lock is released, and leaves no thread behind. Calls
-// `on_acquired` before the command starts. The guard keeps `kept_fd` open until it ends.
+// What a worker keeps from item to item.
+struct WorkerState {
+  int kept_fd = -1;                    // each guard keeps this descriptor open until it ends
+  std::function<void()> on_acquired;   // is called before an item's command starts
+  std::unique_ptr<Job> idle_job = {};  // its guard can serve the next item, and is a child of the worker
+};
+
+// Blocks until the item's processes have ended and its lock is released, and leaves no thread behind.
 ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
-                    std::string_view item, int kept_fd, const std::function<void()>& on_acquired);
+                    std::string_view item, WorkerState& worker);
 
 // "'in/a.csv'", shortened if it is long.
 std::string quoted_item(std::string_view item);

@@ -49,21 +49,23 @@ void serve_items(const Batch& batch, Context context, const SignalReader& signal
   context.settings.message = {};  // it is about the call, and would be stored with every mark
   const auto answer = [&](const WorkerReport& report) { send(socket, &report, sizeof report, MSG_NOSIGNAL); };
   std::optional<KeptConnection> connection;
+  WorkerState worker{socket, [&] { answer({}); }};
   for (std::size_t position = 0;;) {
-    if (wait_ready(socket, POLLIN, BootClock::now() + k_batch_idle_time, {}) == Ready::timeout)
+    if (wait_ready(socket, POLLIN, BootClock::now() + k_batch_idle_time, {}) == Ready::timeout) {
       connection.reset();
+      worker.idle_job.reset();
+    }
     if (TEMP_FAILURE_RETRY(recv(socket, &position, sizeof position, 0)) <= 0) return;
     if (!connection) connection.emplace(*context.store);
-    const ItemResult result =
-        run_item(batch, context, signals, batch.items.at(position), socket, [&] { answer({}); });
+    const ItemResult result = run_item(batch, context, signals, batch.items.at(position), worker);
     // After a failover, the server's name may lead elsewhere.
     if (result.error)
       connection.reset();
     else
       connection->keep_to_budget(BootClock::now() + k_batch_idle_time, {});
     answer(report_of(result));
-    // The background processes of earlier items have become our children.
-    while (waitpid(-1, nullptr, WNOHANG) > 0) {
+    // The background processes of earlier items have become our children. Only its Job may reap a guard.
+    while (!worker.idle_job && waitpid(-1, nullptr, WNOHANG) > 0) {
     }
   }
 }

@@ -145,6 +145,17 @@ std::vector<std::string> command_of(const RunRequest& request) {
   return request.shell_command ? shell_command(*request.shell_command) : request.command;
 }
 
+void replan_claim(Plan& plan, const RunRequest& request, const Settings& settings, Token token) {
+  Claim& claim = plan.claims.front();
+  claim.lock = *make_lock_name(settings.prefix.value, request.name, {});
+  claim.token = std::move(token);
+  claim.once = make_once(*request.once, false, settings);
+  plan.job.argv = command_of(request);
+  const ProcessInfo who = describe_holder_of(plan, settings);
+  claim.who.program = who.program;
+  claim.who.command = who.command;
+}
+
 Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
   Plan plan;

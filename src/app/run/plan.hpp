@@ -38,6 +38,10 @@ struct Plan {
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
+// For a guard that goes on to a later run: gives the only claim of `plan` what differs between the items of a
+// batch. Unlike make_plan(), never blocks.
+void replan_claim(Plan& plan, const RunRequest& request, const Settings& settings, Token token);
+
 // Returns the argv of the command. With -c that is the argv of the shell.
 std::vector<std::string> command_of(const RunRequest& request);
 

@@ -37,6 +37,7 @@ struct Run {
   OutputFile output = {};
   bool has_joined_start = false;  // the run has joined a hold, and records its start and its end itself
   std::unique_ptr<Job> job = {};
+  std::unique_ptr<Job> earlier_job = {};  // for Job::prepare()
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }

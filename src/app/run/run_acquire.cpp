@@ -116,7 +116,7 @@ class LockWait {
         run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, run_.context().deadline(), interrupt_);
-    auto job = Job::prepare(run_.plan.job);
+    auto job = Job::prepare(run_.plan.job, std::move(run_.earlier_job));
     if (!job) {
       locks.cancel(run_.context().deadline());  // the store may have granted the first lock
       return Unexpected(std::move(job).error());

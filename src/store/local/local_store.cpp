@@ -81,12 +81,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return markers_.find(lock.key, key);
   }
   Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
-    std::vector<bool> marked;
-    for (const auto& [lock, key] : markers) {
-      KLOCK_TRY(marker, markers_.find(lock.key, key));
-      marked.push_back(marker.has_value());
-    }
-    return marked;
+    return markers_.are_marked(markers);
   }
   Status prepare_markers() override { return markers_.try_writing(); }
   Status add_marker(const Claim& claim, Instant, Interrupt) override {

@@ -260,3 +260,11 @@ def test_redis_counts_the_reading_of_a_mark_as_a_use(on_redis, redis):
     client.restore(key, 3_600_000, client.execute_command("DUMP", key, NEVER_DECODE=[]), replace=True, idletime=1000)
     assert client.object("idletime", key) >= 1000
     assert each.run(on_redis, "a", "false").status == 0 and client.object("idletime", key) < 1000
+
+
+def test_an_expired_local_mark_does_not_count_whatever_its_lock_is_called_and_a_damaged_mark_counts(on_local, local_directory):
+    prefix = ["--prefix", ',"until_ms":9999999999999,']
+    assert each.run(on_local, "ab", *prefix, "--once-ttl", "1s", "true").status == 0
+    (damaged,) = local_directory.glob("*n:b%0Adone.once")
+    damaged.write_text(damaged.read_text()[:-10])
+    wait_until(lambda: each.states(on_local, "ab", *prefix) == ["pending", "done"], what="the end of the mark")

@@ -9,6 +9,7 @@
 #include "util/fd.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/text/json_text.hpp"
+#include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 
 #include <fcntl.h>
@@ -33,27 +34,44 @@ constexpr char k_temporary_marker_prefix[] = ".mark-";
 constexpr std::size_t k_largest_marker = 8192;
 constexpr int k_sticky_places = 64;
 
+// Whether a reader needs Entry::marker and Entry::lock_key of a marker that has not expired.
+enum class MarkerDetail { none, full };
+
 struct Entry {
   std::int64_t until_ms = 0;  // 0: the file is damaged, or is not a marker
-  Marker marker;
   bool is_json = false;
-  bool trusted = false;  // the file belongs to this user or to root
-  std::string lock_key;
+  bool trusted = false;  // anybody is trusted, or the file belongs to this user or to root
+  std::optional<Marker> marker = {};
+  std::string lock_key = {};
+
+  // A damaged marker still shows that the work was done.
+  bool counts_at(std::int64_t now_ms) const { return trusted && (!is_json || until_ms > now_ms); }
 };
 
+// The JSON parser would take most of the time of a batch whose items are done. In a marker's strings each
+// quote has a backslash, so the search finds only the member. Returns 0 if there is none.
+std::int64_t until_ms_in(std::string_view text) {
+  constexpr std::string_view k_member = R"(,"until_ms":)";
+  const std::size_t at = text.find(k_member);
+  return at == text.npos ? 0 : leading_number<std::int64_t>(text.substr(at + k_member.size()));
+}
+
 // nullopt: there is no such file.
-Result<std::optional<Entry>> read_entry(const std::string& path) {
+Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail detail, bool trusts_anybody) {
   const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!fd && errno == ENOENT) return std::nullopt;
   std::array<char, k_largest_marker> text;
   struct stat info {};
-  const ssize_t got = fd && fstat(fd.get(), &info) == 0 ? read(fd.get(), text.data(), text.size()) : -1;
+  const bool is_open = fd && (trusts_anybody || fstat(fd.get(), &info) == 0);
+  const ssize_t got = is_open ? read(fd.get(), text.data(), text.size()) : -1;
   if (got < 0) return path_failure("cannot read the marker", path, errno);
-  const StoredJson object({text.data(), static_cast<std::size_t>(got)});
-  return Entry{object.number("until_ms"),
-               {object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
-               object.is_object(),
-               is_trusted(info),
+  const bool trusted = trusts_anybody || is_trusted(info);
+  const std::string_view json(text.data(), static_cast<std::size_t>(got));
+  if (const std::int64_t until_ms = until_ms_in(json); detail == MarkerDetail::none && until_ms > wall_ms())
+    return Entry{until_ms, true, trusted};
+  const StoredJson object(json);
+  return Entry{object.number("until_ms"), object.is_object(), trusted,
+               Marker{object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
                object.text("lock")};
 }
 
@@ -107,30 +125,31 @@ std::string Markers::place(const std::string& lock_key, const std::string& once_
   return directory_ + "/" + name.append(k_marker_suffix);
 }
 
-// The paths that a marker may have. In a sticky directory nobody can replace another user's marker, not even
+// How many paths a marker may have. In a sticky directory nobody can replace another user's marker, not even
 // an expired one, so there a marker has several possible paths.
-Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
-                                                 const std::string& once_key) const {
+Result<int> Markers::count_places() const {
   if (directory_.empty())
     return failure(ErrorKind::system, "there is no place for the markers of --once: HOME is not set",
                    "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
   struct stat info {};
-  const bool sticky = stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0;
+  return stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0 ? k_sticky_places : 1;
+}
+
+Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
+                                                 const std::string& once_key) const {
+  KLOCK_TRY(count, count_places());
   std::vector<std::string> paths;
-  for (int number = 0; number < (sticky ? k_sticky_places : 1); ++number)
-    paths.push_back(place(lock_key, once_key, number));
+  for (int number = 0; number < count; ++number) paths.push_back(place(lock_key, once_key, number));
   return paths;
 }
 
 Result<std::optional<Marker>> Markers::find_at(const std::string& path, const std::string& once_key) const {
-  KLOCK_TRY(entry, read_entry(path));
-  if (!entry || !(in_lock_directory_ || entry->trusted)) return std::nullopt;
-  // A damaged marker still shows that the work was done.
+  KLOCK_TRY(entry, read_entry(path, MarkerDetail::full, in_lock_directory_));
+  const std::int64_t now = wall_ms();
+  if (!entry || !entry->counts_at(now)) return std::nullopt;
   if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
-  const std::int64_t left = entry->until_ms - wall_ms();
-  if (left <= 0) return std::nullopt;
-  entry->marker.until_wall_ms = entry->until_ms;
-  entry->marker.expires_in = Milliseconds(left);
+  entry->marker->until_wall_ms = entry->until_ms;
+  entry->marker->expires_in = Milliseconds(entry->until_ms - now);
   return std::move(entry->marker);
 }
 
@@ -139,6 +158,18 @@ Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const s
   for (const std::string& path : paths)
     if (auto found = find_at(path, once_key); !found || *found) return found;
   return std::nullopt;
+}
+
+Result<std::vector<bool>> Markers::are_marked(const std::vector<MarkerName>& markers) const {
+  KLOCK_TRY(count, markers.empty() ? 0 : count_places());
+  std::vector<bool> marked(markers.size());
+  for (std::size_t i = 0; i < markers.size(); ++i)
+    for (int number = 0; number < count && !marked[i]; ++number) {
+      const auto& [lock, key] = markers[i];
+      KLOCK_TRY(entry, read_entry(place(lock.key, key, number), MarkerDetail::none, in_lock_directory_));
+      marked[i] = entry && entry->counts_at(wall_ms());
+    }
+  return marked;
 }
 
 // Every run asks. put() fills the places in order, and an unused first place ends the search.
@@ -222,10 +253,11 @@ void Markers::collect_garbage(bool in_series) const {
   };
   const auto remove_if_expired = [&](const std::string& name) {
     const std::string file = directory_ + "/" + name;
-    const auto entry = read_entry(file).value_or(std::nullopt);
+    const auto entry = read_entry(file, MarkerDetail::none, true).value_or(std::nullopt);
+    if (!entry || !entry->marker) return false;
     // pause_of() finds a later place only through the first.
-    if (entry && entry->marker.key == k_pause_key && pause_of(entry->lock_key)) return false;
-    return entry && entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
+    if (entry->marker->key == k_pause_key && pause_of(entry->lock_key)) return false;
+    return entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
   };
   collect_some_garbage(directory_, is_marker, remove_if_expired, in_series);
 }

@@ -4,7 +4,7 @@
 
 #include "lease/claim.hpp"
 #include "lease/diagnosis.hpp"
-#include "lease/lock_state.hpp"
+#include "lease/facets.hpp"
 #include "util/result.hpp"
 
 #include <optional>
@@ -24,6 +24,8 @@ class Markers {
   // Returns nullopt if there is no marker or it has expired. Errors: refused, system. Having no directory for
   // markers (HOME is not set) is a system error.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
+  // Whether find() would find each of `markers`, but faster.
+  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers) const;
 
   // A pause that cannot be read counts as none, because locks work without any place for markers.
   std::optional<Pause> pause_of(const std::string& lock_key) const;
@@ -46,6 +48,7 @@ class Markers {
 
  private:
   std::string place(const std::string& lock_key, const std::string& once_key, int number) const;
+  Result<int> count_places() const;
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;

@@ -189,7 +189,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 }
 
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
-  const std::string once = LockKeys(lock.key, prefix_).once_key(key);
+  const std::string once = once_key(lock.key, key);
   Client client(topology_, once, {}, role_check_, idle_);
   KLOCK_TRY(stored, plain(client.command({"GET", once}, deadline, Interrupt{})));
   if (stored.type == Reply::Type::nil) return std::nullopt;
@@ -213,7 +213,7 @@ Status Store::clear_markers(const std::vector<MarkerName>& markers, Instant dead
 }
 
 Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {
-  const std::string once = LockKeys(claim.lock.key, prefix_).once_key(claim.once->key);
+  const std::string once = once_key(claim.lock.key, claim.once->key);
   const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
   Client client(topology_, once, {}, RoleCheck{});
   KLOCK_CHECK(
@@ -222,7 +222,7 @@ Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interru
 }
 
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
-  const std::string once = LockKeys(lock.key, prefix_).once_key(key);
+  const std::string once = once_key(lock.key, key);
   Client client(topology_, once, {}, RoleCheck{});
   KLOCK_TRY(answer, plain(client.command({"DEL", once}, deadline, Interrupt{})));
   return answer.integer == 1;
@@ -239,7 +239,7 @@ Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time,
 
 Status Store::write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
                            Interrupt interrupt) {
-  const std::string key = LockKeys(name.batch.key, prefix_).once_key(name.as_marker().key);
+  const std::string key = once_key(name.batch.key, name.as_marker().key);
   Client client(topology_, key, {}, RoleCheck{}, idle_);
   KLOCK_TRY(time, plain(client.command({"TIME"}, deadline, interrupt)));
   const std::string life = std::to_string(report_life(name.place)->count());

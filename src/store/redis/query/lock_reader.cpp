@@ -93,13 +93,17 @@ enum { b_type, b_sizes };
 constexpr std::int64_t k_most_items = 1000;
 constexpr std::int64_t k_most_bytes = 262'144;
 
+Unexpected<Fault> unserved_slot() {
+  return fault(Cause::later, ErrorKind::not_ready, "no server of the Cluster has its slot");
+}
+
 }  // namespace
 
 // The reading of one lock. The first round of commands reads its keys. The second round asks for details:
 // which waiters are connected, and the type and size of a key that is not a string.
 struct LockReader::Reading {
-  Reading(std::size_t place, LockName lock, std::string_view prefix, QueueDetail wanted)
-      : position(place), keys(lock.key, prefix), detail(wanted) {
+  Reading(LockName lock, std::string_view prefix, QueueDetail wanted)
+      : keys(lock.key, prefix), detail(wanted) {
     state.lock = std::move(lock);
   }
 
@@ -110,7 +114,6 @@ struct LockReader::Reading {
   const Reply* take_details(const Reply* answers);
   Io<void> read_other_type(Client& client, Instant deadline, Interrupt interrupt);
 
-  const std::size_t position;  // among the locks that were asked for
   const LockKeys keys;
   const QueueDetail detail;
   const std::string last_place = detail == QueueDetail::brief ? std::to_string(k_brief_queue - 1) : "-1";
@@ -307,61 +310,53 @@ Io<void> LockReader::read_details(Client& client, const std::vector<Reading*>& r
   return {};
 }
 
-Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>& readings, Instant deadline,
-                                                    Interrupt interrupt) {
+Io<LockReader::Batches> LockReader::group_by_server(const std::vector<std::string_view>& lock_keys,
+                                                    Instant deadline, Interrupt interrupt) {
   const auto* const cluster = std::get_if<ClusterUrl>(&topology_);
-  if (readings.empty()) return Batches{};
-  if (cluster == nullptr) {
+  Batches batches;
+  const auto add = [&](std::size_t position, const std::string& name, const auto& server) {
     Client& client =
-        clients_.try_emplace("", topology_, readings[0]->keys.key, "", role_check_, idle_).first->second;
-    return Batches{{&client, readings}};
+        clients_.try_emplace(name, server, lock_keys[position], "", role_check_, idle_).first->second;
+    batches.served[&client].push_back(position);
+  };
+  if (cluster == nullptr || lock_keys.empty()) {
+    for (std::size_t i = 0; i < lock_keys.size(); ++i) add(i, "", topology_);
+    return batches;
   }
   auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt, idle_);
   while (!slots && slots.error().cause == Cause::timeout && BootClock::now() < deadline)
     slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt, idle_);
   const bool may_not_ask = !slots && slots.error().cause == Cause::no_permission;
   if (!slots && !may_not_ask) return Unexpected<Fault>(std::move(slots).error());
-  std::map<Client*, std::vector<Reading*>> batches;
-  for (Reading* const reading : readings) {
-    const std::uint16_t slot = slot_of(reading->keys.key);
-    if (may_not_ask) {
-      Client& client =
-          clients_.try_emplace(std::to_string(slot), topology_, reading->keys.key, "", role_check_, idle_)
-              .first->second;
-      batches[&client].push_back(reading);
-      continue;
-    }
-    const RedisUrl* const master = slots->master_of(slot);
-    if (master == nullptr) {
-      reading->fault =
-          Fault{Cause::later, {ErrorKind::not_ready, "no server of the Cluster has its slot", ""}};
-      continue;
-    }
-    Client& client =
-        clients_.try_emplace(describe_endpoint(*master), *master, reading->keys.key, "", role_check_, idle_)
-            .first->second;
-    batches[&client].push_back(reading);
+  for (std::size_t i = 0; i < lock_keys.size(); ++i) {
+    const std::uint16_t slot = slot_of(lock_keys[i]);
+    if (may_not_ask)
+      add(i, std::to_string(slot), topology_);
+    else if (const RedisUrl* const master = slots->master_of(slot))
+      add(i, describe_endpoint(*master), *master);
+    else
+      batches.unserved.push_back(i);
   }
-  return Batches(batches.begin(), batches.end());
+  return batches;
 }
 
-// Reads all the locks. On a Cluster it starts again with a new slot map if a slot has moved or a master has
-// failed meanwhile.
-Io<void> LockReader::read_all(const std::vector<Reading*>& readings, const ReadBatch& read_batch,
-                              Instant deadline, Interrupt interrupt) {
+// On a Cluster it starts again with a new slot map if a slot has moved or a master has failed meanwhile.
+Io<LockReader::Positions> LockReader::read_all(const std::vector<std::string_view>& lock_keys,
+                                               const ReadBatch& read_batch, Instant deadline,
+                                               Interrupt interrupt) {
   const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
+  clients_.clear();
   for (;;) {
+    KLOCK_TRY(batches, group_by_server(lock_keys, deadline, interrupt));
     Io<void> outcome;
-    auto batches = group_by_server(readings, deadline, interrupt);
-    if (!batches) outcome = Unexpected<Fault>(batches.error());
-    for (std::size_t i = 0; outcome && i < batches->size(); ++i) {
-      auto& [client, some] = (*batches)[i];
-      outcome = read_batch(*client, some);
-      client->give_back_connection();  // there may be a client for each slot
+    for (auto batch = batches.served.begin(); outcome && batch != batches.served.end(); ++batch) {
+      outcome = read_batch(*batch->first, batch->second);
+      batch->first->give_back_connection();  // there may be a client for each slot
     }
-    if (outcome || !is_cluster || !batches || !may_have_moved(outcome.error().cause)) return outcome;
+    if (outcome) return std::move(batches.unserved);
+    if (!is_cluster || !may_have_moved(outcome.error().cause)) KLOCK_CHECK(outcome);
     const Instant again = BootClock::now() + k_pause;
-    if (again >= deadline && outcome.error().cause == Cause::not_master) return outcome;
+    if (again >= deadline && outcome.error().cause == Cause::not_master) KLOCK_CHECK(outcome);
     if (again >= deadline)
       return fault(Cause::later, ErrorKind::not_ready, "its slot is being moved, or its master replaced",
                    "try again later");
@@ -380,28 +375,16 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
   return read_details(client, readings, deadline, interrupt);
 }
 
-Io<std::vector<LockReader::Reading>> LockReader::read_locks(const std::vector<LockName>& locks,
-                                                            QueueDetail detail, const ReadBatch& read_batch,
-                                                            Instant deadline, Interrupt interrupt) {
-  std::vector<Reading> readings;
-  readings.reserve(locks.size());
-  for (const LockName& lock : locks) readings.emplace_back(readings.size(), lock, prefix_, detail);
-  std::vector<Reading*> all;
-  for (Reading& reading : readings) all.push_back(&reading);
-  const Io<void> outcome = read_all(all, read_batch, deadline, interrupt);
-  clients_.clear();
-  KLOCK_CHECK(outcome);
-  return readings;
-}
-
 Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
                                                     const std::vector<MarkerName>& markers, Instant deadline,
                                                     Interrupt interrupt) {
   std::vector<Reply> replies(markers.size());
-  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) -> Io<void> {
-    const auto key_of = [&](const Reading* one) { return one->keys.once_key(markers[one->position].key); };
+  const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
+    const auto key_of = [&](std::size_t position) {
+      return once_key(markers[position].lock.key, markers[position].key);
+    };
     Pipeline out;
-    for (const Reading* reading : batch) out.add({command, key_of(reading)});
+    for (const std::size_t position : batch) out.add({command, key_of(position)});
     KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
     for (std::size_t i = 0; i < batch.size(); ++i) {
       // A single command follows an ASK, and turns any other error into a fault.
@@ -410,15 +393,14 @@ Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
         KLOCK_TRY(answer, Client(topology_, key).command({command, key}, deadline, interrupt));
         answers[i] = std::move(answer);
       }
-      replies[batch[i]->position] = std::move(answers[i]);
+      replies[batch[i]] = std::move(answers[i]);
     }
     return {};
   };
-  std::vector<LockName> locks;
-  for (const MarkerName& marker : markers) locks.push_back(marker.lock);
-  KLOCK_TRY(readings, read_locks(locks, QueueDetail::brief, read_batch, deadline, interrupt));
-  for (const Reading& reading : readings)
-    if (reading.fault) return Unexpected<Fault>(*reading.fault);
+  std::vector<std::string_view> lock_keys;
+  for (const MarkerName& marker : markers) lock_keys.push_back(marker.lock.key);
+  KLOCK_TRY(unserved, read_all(lock_keys, read_batch, deadline, interrupt));
+  if (!unserved.empty()) return unserved_slot();
   return replies;
 }
 
@@ -426,12 +408,12 @@ Io<std::vector<StoredReport>> LockReader::read_reports(const std::vector<ReportN
                                                        Interrupt interrupt) {
   std::vector<StoredReport> reports(names.size());
   const std::string last_byte = std::to_string(k_largest_report - 1);
-  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) -> Io<void> {
-    const auto key_of = [&](const Reading* one) {
-      return one->keys.once_key(names[one->position].as_marker().key);
+  const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
+    const auto key_of = [&](std::size_t position) {
+      return once_key(names[position].batch.key, names[position].as_marker().key);
     };
     Pipeline out;
-    for (const Reading* reading : batch) out.add({"GETRANGE", key_of(reading), "0", last_byte});
+    for (const std::size_t position : batch) out.add({"GETRANGE", key_of(position), "0", last_byte});
     out.add({"TIME"});
     KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
     for (std::size_t i = 0; i < batch.size(); ++i) {
@@ -444,22 +426,30 @@ Io<std::vector<StoredReport>> LockReader::read_reports(const std::vector<ReportN
                   Client(topology_, key).command({"GETRANGE", key, "0", last_byte}, deadline, interrupt));
         answer = std::move(there);
       }
-      reports[batch[i]->position] = {std::move(answer.text), milliseconds_of(answers.back())};
+      reports[batch[i]] = {std::move(answer.text), milliseconds_of(answers.back())};
     }
     return {};
   };
-  std::vector<LockName> locks;
-  for (const ReportName& name : names) locks.push_back(name.batch);
-  KLOCK_CHECK(read_locks(locks, QueueDetail::brief, read_batch, deadline, interrupt));
+  std::vector<std::string_view> lock_keys;
+  for (const ReportName& name : names) lock_keys.push_back(name.batch.key);
+  KLOCK_CHECK(read_all(lock_keys, read_batch, deadline, interrupt));
   return reports;
 }
 
 Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
                                                 Interrupt interrupt, QueueDetail detail) {
-  const auto read_batch = [&](Client& client, const std::vector<Reading*>& batch) {
-    return read_until_settled(client, batch, deadline, interrupt);
+  std::vector<Reading> readings;
+  readings.reserve(locks.size());
+  std::vector<std::string_view> lock_keys;
+  for (const LockName& lock : locks)
+    lock_keys.push_back(readings.emplace_back(lock, prefix_, detail).keys.key);
+  const auto read_batch = [&](Client& client, const Positions& batch) {
+    std::vector<Reading*> some;
+    for (const std::size_t position : batch) some.push_back(&readings[position]);
+    return read_until_settled(client, std::move(some), deadline, interrupt);
   };
-  KLOCK_TRY(readings, read_locks(locks, detail, read_batch, deadline, interrupt));
+  KLOCK_TRY(unserved, read_all(lock_keys, read_batch, deadline, interrupt));
+  for (const std::size_t position : unserved) readings[position].fault = unserved_slot().error;
   std::vector<Io<LockState>> states;
   states.reserve(readings.size());
   for (Reading& reading : readings) {

@@ -43,14 +43,18 @@ class LockReader {
  private:
   struct Reading;
 
-  // The readings, grouped by the server that has their locks.
-  using Batches = std::vector<std::pair<Client*, std::vector<Reading*>>>;
-  Io<Batches> group_by_server(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt);
-  using ReadBatch = std::function<Io<void>(Client&, const std::vector<Reading*>&)>;
-  Io<std::vector<Reading>> read_locks(const std::vector<LockName>& locks, QueueDetail detail,
-                                      const ReadBatch& read_batch, Instant deadline, Interrupt interrupt);
-  Io<void> read_all(const std::vector<Reading*>& readings, const ReadBatch& read_batch, Instant deadline,
-                    Interrupt interrupt);
+  // Positions among the locks that were asked for.
+  using Positions = std::vector<std::size_t>;
+  using ReadBatch = std::function<Io<void>(Client&, const Positions&)>;
+  struct Batches {
+    std::map<Client*, Positions> served;
+    Positions unserved;  // no server of the Cluster has their slots
+  };
+  Io<Batches> group_by_server(const std::vector<std::string_view>& lock_keys, Instant deadline,
+                              Interrupt interrupt);
+  // Calls `read_batch` for each server that has some of the locks. Returns Batches::unserved.
+  Io<Positions> read_all(const std::vector<std::string_view>& lock_keys, const ReadBatch& read_batch,
+                         Instant deadline, Interrupt interrupt);
   Io<void> read_until_settled(Client& client, std::vector<Reading*> readings, Instant deadline,
                               Interrupt interrupt);
   Io<void> ask_elsewhere(const Reading& reading, Reply* answers, Instant deadline, Interrupt interrupt);

@@ -14,6 +14,10 @@ std::string base_of(std::string_view prefix) {
   return "{" + tag + std::string(prefix) + "}:";
 }
 
+std::string base_of_lock(std::string_view key) {
+  return hash_tag(key).empty() ? '{' + std::string(key) + "}:" : std::string(key) + ":klock:";
+}
+
 }  // namespace
 
 std::string_view slot_part(std::string_view key) {
@@ -29,7 +33,7 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
       stats(stats_key(prefix, group)),
       other_stats(stats_key(prefix, k_other_group)),
       jobs(jobs_key(prefix)) {
-  const std::string base = slot_part(key).size() < key.size() ? key + ":klock:" : "{" + key + "}:";
+  const std::string base = base_of_lock(key);
   holders = base + "holders";
   waiters = base + "waiters";
   queue = base + "queue";  // the scripts derive the channels from this name
@@ -40,8 +44,12 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
   joined = base + "joined";
   newest = base + "newest";
   channel_prefix = base + "wake:";
-  once_prefix = base + "once:";
   pause = once_key(k_pause_key);
+}
+
+std::string once_key(std::string_view lock_key, std::string_view once) {
+  const std::string base = base_of_lock(lock_key);
+  return base + "once:" + std::string(once);
 }
 
 std::string index_key(std::string_view prefix) {

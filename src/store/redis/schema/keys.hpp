@@ -11,6 +11,9 @@ namespace klock::redis {
 // The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole key.
 std::string_view slot_part(std::string_view key);
 
+// The key of a marker of the lock `lock_key`.
+std::string once_key(std::string_view lock_key, std::string_view once);
+
 // The keys of one lock, in the order in which the scripts expect them (see scripts/keys.lua). Except for
 // those that all locks share (see common()), they lie in the Cluster slot of the lock's key, and are named
 // "KEY:klock:PART" if the lock's key has a hash tag, and "{KEY}:PART" otherwise. If the lock's key has a '}'
@@ -37,7 +40,6 @@ struct LockKeys {
   std::string other_stats;  // the statistics shared by the groups that found no room in `groups`
   std::string jobs;         // the records of the prefix's jobs
   std::string channel_prefix;
-  std::string once_prefix;
 
   // The lock's own keys, as a script takes them. `once` is the marker's key (see once_key()), or empty if
   // there is no marker.
@@ -47,7 +49,7 @@ struct LockKeys {
   }
   // The keys that all locks of the prefix have in common: index, log, statistics and jobs.
   std::vector<std::string_view> common() const { return {index, events, groups, stats, other_stats, jobs}; }
-  std::string once_key(std::string_view once) const { return once_prefix + std::string(once); }
+  std::string once_key(std::string_view once) const { return redis::once_key(key, once); }
   std::string channel(std::string_view id) const { return channel_prefix + std::string(id); }
 };
 

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/wire/protocol.hpp"
 
-#include "util/fatal.hpp"
-
-#include <hiredis/hiredis.h>
+#include <span>
 
 namespace klock::redis {
 namespace {
@@ -207,18 +205,16 @@ Fault login_fault_of(std::string_view error_reply) {
   return {Cause::final, Error{ErrorKind::refused, "the server did not accept the login", k_wrong_login_hint}};
 }
 
+// hiredis would print each length with sprintf(3), which takes a seventh of the instructions of a batch.
 void Pipeline::append(const std::string_view* words, std::size_t count) {
-  std::vector<const char*> texts(count);
-  std::vector<std::size_t> sizes(count);
-  for (std::size_t i = 0; i < count; ++i) {
-    texts[i] = words[i].data() != nullptr ? words[i].data() : "";
-    sizes[i] = words[i].size();
+  const auto add_size = [this](char type, std::size_t size) {
+    (bytes_ += type).append(std::to_string(size)).append("\r\n");
+  };
+  add_size('*', count);
+  for (const std::string_view word : std::span(words, count)) {
+    add_size('$', word.size());
+    bytes_.append(word).append("\r\n");
   }
-  char* command = nullptr;
-  const auto size = redisFormatCommandArgv(&command, static_cast<int>(count), texts.data(), sizes.data());
-  if (size < 0) fail_for_memory();
-  bytes_.append(command, static_cast<std::size_t>(size));
-  redisFreeCommand(command);
   ++count_;
 }
 

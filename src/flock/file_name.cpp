@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <functional>
 #include <memory>
 
 namespace klock {
@@ -42,8 +43,7 @@ std::string real_path(const std::string& path) {
 }
 
 std::string flock_name(std::string_view path) {
-  std::string name(k_key_space);
-  for (const char c : path) name += needs_escape(c) ? percent_escape(c) : std::string(1, c);
+  std::string name = std::string(k_key_space) + percent_encode(path, std::not_fn(needs_escape));
   if (name.size() <= k_longest_flock_name) return name;
   return name.substr(0, k_kept_end) + ":" + sha256_hex(path).substr(0, 32) + ":" +
          name.substr(name.size() - k_kept_end);

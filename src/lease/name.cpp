@@ -4,6 +4,8 @@
 #include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
 
+#include <algorithm>
+
 namespace klock {
 namespace {
 
@@ -36,6 +38,8 @@ bool looks_auxiliary(std::string_view key) {
 Status check_exactly(std::string_view word, const std::string& subject) {
   if (word.empty()) return failure(ErrorKind::usage, subject + " is empty", "is a shell variable unset?");
   if (word.size() > k_longest_name) return failure(ErrorKind::usage, subject + " is longer than 200 bytes");
+  // A batch checks the names of a million items, which are ASCII.
+  if (std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; })) return {};
   for (std::string_view rest = word; !rest.empty();) {
     const CodePoint point = decode_utf8(rest);
     if (point.length == 0) return failure(ErrorKind::usage, subject + " is not valid UTF-8");
@@ -52,9 +56,14 @@ Status check_word(std::string_view word, const std::string& subject) {
   return check_exactly(normal_word(word), subject);
 }
 
+// find_first_of() would call memchr(3) for each byte.
+bool has_braces(std::string_view text) {
+  return text.find('{') != text.npos || text.find('}') != text.npos;
+}
+
 Status check_key(std::string_view key, const std::string& subject = "a lock name") {
   if (key.empty()) return failure(ErrorKind::usage, "--key is empty");
-  if (key.find_first_of("{}") != std::string_view::npos && hash_tag(key).empty())
+  if (has_braces(key) && hash_tag(key).empty())
     return failure(ErrorKind::usage, "braces in " + subject + " must form a hash tag, as in job:{db1}");
   if (looks_auxiliary(key))
     return failure(ErrorKind::usage, "klock keeps its own records under such names", "choose another one");
@@ -95,7 +104,7 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
     if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.legacy_key = prefix + name;
   }
   if (!lock.legacy_key.empty() && !check_key(lock.key)) return LockName{name, lock.legacy_key};
-  const bool in_prefix = prefix.find_first_of("{}") != std::string::npos;
+  const bool in_prefix = has_braces(prefix);
   KLOCK_CHECK(check_key(lock.key, key ? "--key" : in_prefix ? "the prefix" : "a lock name"));
   return lock;
 }

@@ -11,24 +11,13 @@ constexpr std::size_t k_longest_batch_name = 120;
 constexpr std::size_t k_longest_item_name = 200;
 constexpr std::size_t k_item_digest_size = 40;
 
-// Appends `item` to `name`, with escapes for all but letters, digits and `safe`. Returns false if only the
-// beginning fits into `size` bytes.
-bool append_encoded(std::string& name, std::string_view item, std::string_view safe, std::size_t size) {
-  for (const char c : item) {
-    const bool is_safe = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-                         safe.find(c) != safe.npos;
-    if (name.size() + (is_safe ? 1 : 3) > size) return false;
-    if (is_safe)
-      name += c;
-    else
-      name += percent_escape(c);
-  }
-  return true;
-}
-
+// Returns `name`, as much of the encoded `item` as fits, and the item's digest. No escape is cut.
 std::string cut_with_digest(std::string name, std::string_view item, std::string_view safe) {
-  append_encoded(name, item, safe, k_longest_item_name - k_item_digest_size - 1);
-  return name + '~' + sha256_hex(item).substr(0, k_item_digest_size);
+  const std::string encoded = percent_encode_except(item, safe);
+  std::size_t size = k_longest_item_name - k_item_digest_size - 1 - name.size();
+  if (const std::size_t escape = encoded.rfind('%', size - 1); escape != encoded.npos && escape + 3 > size)
+    size = escape;
+  return name.append(encoded, 0, size) + '~' + sha256_hex(item).substr(0, k_item_digest_size);
 }
 
 }  // namespace
@@ -49,7 +38,8 @@ std::string ItemNames::with_digest(std::string_view item) const {
 }
 
 LockName ItemNames::lock_of(std::string_view item) const {
-  if (std::string name = batch_.name + ':'; append_encoded(name, item, "/.:-_@+=", k_longest_item_name))
+  if (const std::string name = batch_.name + ':' + percent_encode_except(item, "/.:-_@+=");
+      name.size() <= k_longest_item_name)
     if (auto lock = make_lock_name(prefix_, name, {})) return *std::move(lock);
   return *make_lock_name(prefix_, with_digest(item), {});
 }
@@ -66,9 +56,8 @@ bool ItemNames::is_encoded(std::string_view text) const {
 }
 
 std::string output_name_of(std::string_view item) {
-  std::string name;
-  if (!append_encoded(name, item, ".:-_@+=", k_longest_item_name)) name = cut_with_digest({}, item, ".-_@+=");
-  return name + ".log";
+  const std::string name = percent_encode_except(item, ".:-_@+=");
+  return (name.size() <= k_longest_item_name ? name : cut_with_digest({}, item, ".-_@+=")) + ".log";
 }
 
 }  // namespace klock

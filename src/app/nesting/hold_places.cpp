@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cstdlib>
 
 namespace klock {
@@ -25,15 +24,7 @@ constexpr std::size_t k_room_for_places = 14'000;
 
 // Returns ",NAME=VALUE", with % escapes in the value for everything that a shell would split or expand.
 std::string field_text(std::string_view name, std::string_view value) {
-  std::string text = "," + std::string(name) + "=";
-  for (const char c : value) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 || std::string_view("/:.-_@+").find(c) != std::string_view::npos)
-      text += c;
-    else
-      text += percent_escape(c);
-  }
-  return text;
+  return "," + std::string(name) + "=" + percent_encode_except(value, "/:.-_@+");
 }
 
 std::string place_text(const HoldPlace& place) {

@@ -428,8 +428,7 @@ std::string without_postgres_login(std::string_view text, Keep keep) {
 std::string describe_postgres_url(const PostgresUrl& url) {
   std::vector<std::string> hosts;
   for (const PostgresHost& host : url.hosts) {
-    std::string name;
-    for (const char c : host.name) name += c == '/' ? percent_escape(c) : std::string(1, c);
+    std::string name = percent_encode(host.name, [](char c) { return c != '/'; });
     if (name.find(':') != name.npos) name = "[" + name + "]";
     hosts.push_back(name + ":" + std::to_string(host.port));
   }

@@ -55,13 +55,7 @@ JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string
 }  // namespace
 
 std::string job_field(std::string_view text) {
-  std::string field;
-  for (const char c : text)
-    if (c >= ' ' && c <= '~' && c != '%')
-      field += c;
-    else
-      field += percent_escape(c);
-  return field;
+  return percent_encode(text, [](char c) { return c >= ' ' && c <= '~' && c != '%'; });
 }
 
 std::string job_text(std::string_view field) {

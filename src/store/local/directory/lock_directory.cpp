@@ -66,22 +66,10 @@ std::string default_directory() {
 constexpr std::string_view k_suffix = ".lock";
 constexpr std::size_t k_name_max = 255;
 
-bool is_plain(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-         std::strchr("_-+@=:.", c) != nullptr;
-}
-
 std::string encode(std::string_view key) {
-  std::string out;
-  out.reserve(key.size() + 16);
-  for (const char c : key) {
-    if (c != '\0' && is_plain(c) && !(c == '.' && out.empty())) {
-      out += c;
-    } else {
-      out += percent_escape(c);
-    }
-  }
-  return out;
+  std::string name = percent_encode_except(key, "_-+@=:.");
+  if (name.starts_with('.')) name.replace(0, 1, percent_escape('.'));
+  return name;
 }
 
 }  // namespace

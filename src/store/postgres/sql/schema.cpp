@@ -57,8 +57,7 @@ DO $$ BEGIN EXECUTE (SELECT format('GRANT USAGE ON SCHEMA klock TO %1$I;
 }
 
 std::string stored_key(std::string_view key) {
-  std::string stored;
-  for (const char c : key) stored += c > ' ' && c <= '~' && c != '%' ? std::string(1, c) : percent_escape(c);
+  std::string stored = percent_encode(key, [](char c) { return c > ' ' && c <= '~' && c != '%'; });
   if (stored.size() <= k_longest_stored_key) return stored;
   return stored.substr(0, k_longest_stored_key) + "%%" + sha256_hex(key);
 }

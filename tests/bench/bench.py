@@ -51,7 +51,7 @@ def parse():
                         help="measure the table of tests/bench/README.md, and print it, or put it into FILE")
     parser.add_argument("--ratios", action="store_true", help="measure only the ratios of that table")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
-    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, calls and marks: measure that klock too")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, calls and marks: measure that klock too")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
@@ -59,8 +59,8 @@ def parse():
         parser.error("--readme and --ratios choose what is measured")
     if options.runs != 1 and not (options.ratios or options.readme):
         parser.error("--runs needs --ratios or --readme")
-    if options.beside and not {"calls", "marks"}.issuperset(options.measures):
-        parser.error("--beside goes only with the ratios, calls and marks")
+    if options.beside and not {"each", "calls", "marks"}.issuperset(options.measures):
+        parser.error("--beside goes only with the ratios, each, calls and marks")
     if not options.ratios and "each" in (options.measures or MEASURES) and not each_items.has_gnu_parallel():
         parser.error("the measure each needs GNU parallel (Debian: parallel)")
     if not os.access(options.klock, os.X_OK):

@@ -6,6 +6,7 @@ import time
 
 from setups import logins, postgres_server
 from support.proc import descendants, memory_of
+from tools import FORMER, KLOCK
 
 SHELLS = ("bash", "dash")  # GNU parallel starts its caller's shell for each item
 PEERS = (*(f"parallel, {shell}" for shell in SHELLS), "make", "rush")
@@ -82,7 +83,7 @@ def new_items(bench, report, calls, width):
     count, times = 100 if bench.quick else 1000, {}
     for number in range(5):
         batch = f"new{width}-{number}"
-        tools = {**{store: [*call, f"-P{width}", batch, "true"] for store, call in calls.items()},
+        tools = {**{store: [*call, f"-P{width}", f"{batch}-{place}", "true"] for place, (store, call) in enumerate(calls.items())},
                  **peers(bench, batch, count, width), "xargs": ["xargs", "-n1", f"-P{width}", "true"]}
         for tool, argv in tools.items():
             times.setdefault(tool, []).append(seconds(bench, count, *argv))
@@ -131,8 +132,9 @@ def urls_of(bench, database):
 def each(bench, report):
     (bench.directory / "Makefile").write_text(MAKEFILE, encoding="ascii")
     with postgres_server(bench, max_connections=100, log_connections=1) as database:
-        calls = {store: [bench.klock, "each", "-q", "--url", url] for store, url in urls_of(bench, database).items()}
+        calls = {store: [bench.binaries[KLOCK], "each", "-q", "--url", url] for store, url in urls_of(bench, database).items()}
+        former = {f"{FORMER}, {store}": [bench.binaries[FORMER], *call[1:]] for store, call in calls.items() if FORMER in bench.binaries}
         for width in 1, 4:
-            new_items(bench, report, calls, width)
-        done_items(bench, report, calls)
+            new_items(bench, report, calls | former, width)
+        done_items(bench, report, calls | former)
         changed_and_cleared_items(bench, report, calls, database)

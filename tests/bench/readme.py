@@ -68,7 +68,7 @@ class Figure(NamedTuple):
         return "; ".join(number(row[self.column]) for row in rows) + self.unit if rows else "-"
 
 
-STORES, OTHERS = "local|Redis|SQL", "parallel|make|rush|xargs"
+STORES, OTHERS = "^(local|Redis|PostgreSQL)", "parallel|make|rush|xargs"
 FIGURES = {
     "memory on Redis: a holder with its guard; a waiter": Figure("idle", "klock redis", "PSS MiB", " MiB"),
     "processor time in an idle minute on Redis: a holder; a waiter": Figure("idle", "klock redis", "CPU ms/min", " ms"),
@@ -96,12 +96,12 @@ FIGURES = {
     "`each`, that rate against `rush --continue`": Figure("each-new-1", STORES, "x rush", " x"),
     "`each -P 4`, the rate against `make -j4`": Figure("each-new-4", STORES, "x make", " x"),
     "`each -P 4`, the rate against `rush -j 4 --continue`": Figure("each-new-4", STORES, "x rush", " x"),
-    "`each`, 10,000 items that are done": Figure("each-done", "", "ms", " ms"),
-    "that rate against `parallel --resume`": Figure("each-done", "", "x parallel, dash", " x"),
-    "that rate against `make`": Figure("each-done", "", "x make", " x"),
-    "that rate against `rush --continue`": Figure("each-done", "", "x rush", " x"),
-    "`each`, 100,000 items that are done": Figure("each-done", "", "x time for ten times", " x the time of 10,000"),
-    "memory for those": Figure("each-done", "", "MiB", " MiB"),
+    "`each`, 10,000 items that are done": Figure("each-done", STORES, "ms", " ms"),
+    "that rate against `parallel --resume`": Figure("each-done", STORES, "x parallel, dash", " x"),
+    "that rate against `make`": Figure("each-done", STORES, "x make", " x"),
+    "that rate against `rush --continue`": Figure("each-done", STORES, "x rush", " x"),
+    "`each`, 100,000 items that are done": Figure("each-done", STORES, "x time for ten times", " x the time of 10,000"),
+    "memory for those": Figure("each-done", STORES, "MiB", " MiB"),
     "`each --changed`, 10,000 items that are done": Figure("each-changed", "", "x without --changed", " x the time without"),
     "`each --clear`, 10,000 items": Figure("each-changed", "", "% of the first pass", " % of the time of their first pass"),
     "PostgreSQL: logins for that": Figure("each-changed", "SQL", "logins to PostgreSQL"),

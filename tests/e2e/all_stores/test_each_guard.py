@@ -7,19 +7,13 @@ import signal
 
 import pytest
 from support import each, every_kind
-from support.each import GATED, await_output, states
+from support.each import GATED, STUBBORN, await_output, states, worker_of
 from support.every_kind import on
 from support.proc import alive, children, guard_of, status_field, wait_until
 from support.runner import SHORT_LEASE
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
-# The items . and .. end at once.
-STUBBORN = ["-k", "0.3", "-c", "trap '' TERM; " + GATED]
-
-
-def worker_of(klock, item):
-    return klock.state(f"n:{item}")["holders"][0]["pid"]
 
 
 def guards(klock, items, *words):
@@ -52,8 +46,8 @@ def test_each_item_gets_its_own_program_and_words_however_long_they_are(on_local
 
 @three_kinds
 def test_if_the_worker_dies_the_guard_stops_a_later_item_and_releases_that_lock(anywhere):
-    call = await_output(each.start(anywhere, [".", "..", "a"], "--ttl", "1h", "--record-command", "full", *STUBBORN[:2],
-                                   "sh", "-c", STUBBORN[-1], "{}"), [".", "..", "a"])
+    call = await_output(each.start(anywhere, [".", "..", "a"], "--ttl", "1h", "--record-command", "full", "-k", "0.3",
+                                   "sh", "-c", STUBBORN, "{}"), [".", "..", "a"])
     worker = worker_of(anywhere, "a")
     (command,) = children(guard_of(worker))
     os.kill(worker, signal.SIGKILL)
@@ -66,7 +60,7 @@ def test_if_the_worker_dies_the_guard_stops_a_later_item_and_releases_that_lock(
 @pytest.mark.deep
 @on("redis", "postgres")
 def test_if_the_worker_is_frozen_a_later_item_is_stopped_before_its_lock_passes_on(anywhere):
-    call = await_output(each.start(anywhere, ".a", *SHORT_LEASE, *STUBBORN[2:]), ".a")
+    call = await_output(each.start(anywhere, ".a", *SHORT_LEASE, "-c", STUBBORN), ".a")
     worker = worker_of(anywhere, "a")
     (command,) = children(guard_of(worker))
     os.kill(worker, signal.SIGSTOP)

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 from support import each, every_kind, shells
-from support.each import GATED, await_output, states
+from support.each import GATED, STUBBORN, await_output, states, worker_of
 from support.every_kind import on
 from support.proc import children, close_terminal, descendants, guard_of, holds_for, process, wait_until
 from support.records import pause, story
@@ -19,11 +19,6 @@ sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
 # A shell would report the signal that ends its sleep.
 GRACEFUL = "exec 2>/dev/null; for s in TERM INT HUP USR2; do trap \"echo $s; exit 0\" $s; done; " + GATED
-STUBBORN = "trap '' TERM; " + GATED
-
-
-def worker_of(klock, item):
-    return klock.state(f"n:{item}")["holders"][0]["pid"]
 
 
 def is_idle(klock):

@@ -5,8 +5,9 @@ import tempfile
 
 from .proc import wait_until
 
-# Prints its item, and ends when a file of that name exists.
+# Prints its item, and ends when a file of that name exists. So the items . and .. end at once.
 GATED = 'echo "$KLOCK_ITEM"; until test -e "$KLOCK_ITEM"; do sleep 0.02; done'
+STUBBORN = "trap '' TERM; " + GATED
 
 
 def start(klock, items, *words, **options):
@@ -31,6 +32,10 @@ def await_output(call, words):
 
 def states(klock, items, *words):
     return [item["state"] for item in json.loads(run(klock, items, "--dry-run", "--json", *words).out)]
+
+
+def worker_of(klock, item):
+    return klock.state(f"n:{item}")["holders"][0]["pid"]
 
 
 def drain(klock, *words):

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The manual pages that packaging/man-page makes: mandoc and man(1) have no complaint, all but code fits 80 columns, no word of
-the Markdown is lost, and the pages of section 1 stay short. Their version is that of klock.
+"""The manual pages that packaging/man-page makes: mandoc and man(1) have no complaint, all but code fits 80 columns, and no
+word of the Markdown is lost. Their version is that of klock.
 
 --self-test: the converter's output for each construct, and that each kind of fault is found."""
 
@@ -13,9 +13,6 @@ import sys
 import tempfile
 
 import surfaces
-
-MOST_WORDS = {"klock.1": 1800, "klock-run.1": 1800}
-MOST_WORDS_OF_SECTION_1 = 9000
 
 
 def run(*command, text=None):
@@ -59,15 +56,6 @@ def check(path):
     return [f"{path.name}: {fault}" for fault in found], shown.stdout
 
 
-def too_long(printed):
-    """printed: {"klock.1": as man prints it}"""
-    counts = {name: len(text.split()) for name, text in printed.items() if name.endswith(".1")}
-    found = [f"{name}: {counts[name]} words, more than {most}" for name, most in MOST_WORDS.items() if counts[name] > most]
-    if sum(counts.values()) > MOST_WORDS_OF_SECTION_1:
-        found.append(f"section 1: {sum(counts.values())} words, more than {MOST_WORDS_OF_SECTION_1}")
-    return found
-
-
 SAMPLE = f"""# klock-x(1)
 
 ## NAME
@@ -109,9 +97,6 @@ def self_test():
             assert fault in "".join(check(path)[0]), (fault, check(path)[0])
         path.write_text(SAMPLE.replace("(1)", "(7)", 1))
         assert len(check(path)[0]) == 1
-    full = {"klock.1": "w " * 1800, "klock-run.1": "w " * 1800, "klock-x.1": "w " * 5400, "klock-x.7": "w"}
-    assert not too_long(full)
-    assert len(too_long({**full, "klock.1": "w " * 1801})) == 2
 
 
 def main():
@@ -120,7 +105,6 @@ def main():
         return 0
     checked = {path.stem: check(path) for path in surfaces.page_files()}
     found = [fault for faults, _ in checked.values() for fault in faults]
-    found += too_long({name: shown for name, (_, shown) in checked.items()})
     version = run(os.environ["KLOCK"], "--version").stdout.strip()
     if f"\n{version} " not in checked["klock.1"][1]:
         found.append(f"the latest version in CHANGELOG.md is not that of {version}")

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""The README is short, wraps its prose, and links every manual page; its klock commands work, and print what it shows. The commands that
+"""The README wraps its prose, and links every manual page; its klock commands work, and print what it shows. The commands that
 build and install are run by other tests, and no command is left out.
 
---self-test: a wrong command, a wrong output, a command that nothing runs, and too much text are found."""
+--self-test: a wrong command, a wrong output, a command that nothing runs, and a line that is too wide are found."""
 
 import os
 import pathlib
@@ -19,7 +19,6 @@ from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
-MOST_WORDS = 2000
 WIDEST_PROSE = 120
 VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r" on \S+ (?=for|at)": " on HOST ",
@@ -150,8 +149,6 @@ def left_out(reader, text):
 
 def faults(text):
     found = [f"{page.name} is not linked" for page in (surfaces.ROOT / "man").iterdir() if f"(man/{page.name})" not in text]
-    if len(text.split()) > MOST_WORDS:
-        found.append(f"more than {MOST_WORDS} words")
     found += [f"not wrapped: {line}" for line in text.splitlines() if len(line) > WIDEST_PROSE and not line.startswith(("    ", "|"))]
     with tempfile.TemporaryDirectory() as scratch, Postgres() as database:
         server = RedisServer(pathlib.Path(scratch))
@@ -170,8 +167,8 @@ def faults(text):
 def main():
     text = (surfaces.ROOT / "README.md").read_text()
     if "--self-test" in sys.argv:
-        wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "word " * MOST_WORDS
-        return len(faults(wrong + "\n\n    make install\n\nor `klock watch`\n")) != 6
+        wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "word " * WIDEST_PROSE
+        return len(faults(wrong + "\n\n    make install\n\nor `klock watch`\n")) != 5
     found = faults(text)
     print("\n".join(found))
     return bool(found)

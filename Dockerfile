@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 # Builds the static klock on Debian, for any Linux.
 #
-#   docker build --target binary --output . .    writes the file ./klock
-#   docker build --tag klock .                   makes an image whose entry point is klock
+#   DOCKER_BUILDKIT=1 docker build --target binary --output . .    writes the file ./klock
+#   docker build --tag klock .                                     makes an image whose entry point is klock
+#
+# Only BuildKit knows --output. The older builder ignores that option, and writes no file.
 ARG BASE=debian:12-slim
 
 FROM $BASE AS build

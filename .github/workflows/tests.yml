@@ -60,7 +60,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
-      - run: docker build --target binary --output . .
+      - run: DOCKER_BUILDKIT=1 docker build --target binary --output . .
       - run: tests/smoke "$PWD/klock"
       - run: docker build --tag klock .
       - run: docker run --rm klock run job -- true

@@ -30,7 +30,8 @@ ELSEWHERE = {
     "packaging/quickstart": ("tests/package/packages.py", 'said_by("packaging/quickstart")'),
     "sudo cmake --install build/release": ("tests/package/packages.py", '"cmake", "--install", "build/release"'),
     "cmake --install build/release --prefix ~/.local": ("tests/package/packages.py", '"build/release", "--prefix"'),
-    "docker build --target binary --output . .": (".github/workflows/tests.yml", "docker build --target binary --output . .\n"),
+    "DOCKER_BUILDKIT=1 docker build --target binary --output . .":
+        (".github/workflows/tests.yml", "DOCKER_BUILDKIT=1 docker build --target binary --output . .\n"),
     "docker build --tag klock .": (".github/workflows/tests.yml", "docker build --tag klock .\n"),
     "packaging/make-packages build/packages": ("tests/package/packages.py", 'said_by(TOP / "packaging/make-packages"'),
     "cmake -B build && cmake --build build && sudo cmake --install build": ("tests/package/plain_build.py", '"cmake", "--install"'),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Runs a command under a guard process, so that the command never outlives its lease. This is the side of the
-// klock process; guard.hpp is the other.
+// klock process; guard.hpp is the other. A Job is a job in the shell's sense, which the manual calls the
+// work. It has nothing to do with the jobs of `klock jobs` (lease/jobs/).
 #pragma once
 
 #include "util/clock.hpp"

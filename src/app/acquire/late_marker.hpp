@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 // --once across an outage that outlasts the lease: the run that has done the work writes its marker when the
-// store is back, and the waiters leave it the time for that.
+// store is back, and the waiters leave it the time for that. A waiter also does so if its request for the
+// lock is granted late, because a stall of the store is an outage too; see is_late_grant() in
+// lease/wait_loop.cpp.
 #pragma once
 
 #include "lease/lock_store.hpp"

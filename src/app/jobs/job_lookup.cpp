@@ -10,7 +10,8 @@
 namespace klock {
 namespace {
 
-// How long after its release the end of a run with JobRef::ends_late may take to appear.
+// How long after its release the end of a run with JobRef::ends_late may take to appear. A reader waits that
+// long before it reports such a run as dead.
 constexpr Duration k_time_to_record = Milliseconds(250);
 
 // The record of a pool has the key of an item, and that of a job with --key has that key.

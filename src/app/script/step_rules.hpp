@@ -1,6 +1,22 @@
 // SPDX-License-Identifier: MIT
-// Decides from snapshots which steps of a script must not outlive its hold; klock-signals(7) states the
-// rules. All functions are pure: they read neither /proc nor a clock.
+// Decides from snapshots which steps of a script must not outlive its hold. klock-signals(7) has the outcomes
+// for users. All functions are pure: they read neither /proc nor a clock.
+//
+// A step is a process that the shell has started since `acquire`, and that still descends from the shell or
+// whose output the script reads. After each step, and once a second, the keeper notes the pipelines that the
+// shell is waiting for. When the shell releases or ends, these rules apply:
+// 1. If a shell without a trap for SIGTERM or SIGHUP releases, or is known to have exited with 0, nothing is
+//    signalled. bash's trap for EXIT counts as such a trap, and zsh and mksh always catch SIGHUP.
+// 2. Otherwise the keeper checks the noted pipelines. If all still run, a signal has interrupted the wait,
+//    and the keeper stops them first.
+// 3. If the shell is killed, all steps are stopped. Before Linux 6.15 the keeper may not learn the shell's
+//    status, and then only rule 2 applies. A shell that exits with 129, 130, 131, 137 or 143 counts as
+//    killed, but its processes under nohup(1) or in their own session are spared.
+// 4. Reading is not waiting. A coprocess or `<(step)` from which the shell reads is stopped only if the
+//    script fails or is killed. If such a script has a trap, the hold outlasts `klock release` by up to a
+//    second. `x=$(step)` is a wait.
+// 5. The shell's end stops no step under nohup(1), unless the shell ignores SIGHUP too. If the shell was
+//    waiting for that step, the step keeps the lock.
 #pragma once
 
 #include "app/script/script_snapshot.hpp"

@@ -1,5 +1,15 @@
 // SPDX-License-Identifier: MIT
 // PostgreSQL as the backend of the rules.
+//
+// The backend also decides who keeps a connection; see "Connections" in klock-postgresql(7). Beyond that
+// page:
+// - A joined run counts as a holder. If the role's klocks use more than a third of the connection limit, a
+//   holder of several locks keeps at most about a sixth of the limit.
+// - The observers are `wait`, `pause -w`, `watch`, `log -f`, a script that waits out a pause, and
+//   `force-release` after two seconds.
+// - The dispatcher of `each` stays connected for a second after a request, within the third. It is an
+//   observer while other calls have all items that it could start.
+// - Any other wait, as for the file of `klock flock` or for a late marker, keeps no connection.
 #pragma once
 
 #include "store/postgres/shared_connection.hpp"

@@ -16,7 +16,7 @@ enum class FileOwnership {
 // A file that klock creates has the sticky bit, which takes no disk space and is there from the start. A file
 // without the bit is klock's if it has records and is not borrowed (klock before 0.1.0 sets no such bit). A
 // file with other content is foreign, unless it has the bit and a name that begins with "klock:". Every file
-// in a default directory is klock's.
+// in a default directory is klock's. The bit also keeps cleaners of temporary files away.
 FileOwnership ownership_of(const LockFile& file);
 
 // Errors: refused, if the file is foreign.
@@ -28,7 +28,8 @@ Status refuse_foreign(const LockFile& file);
 void dispose_of(LockFile& file);
 
 // Calls dispose_of() on the file at `path` if no process holds the lock or waits for it, and no cooldown or
-// detached hold reserves it. Best effort, never blocks.
+// detached hold reserves it. Best effort, never blocks. The last process that uses a lock calls this. The
+// file of an expired hold stays until a later klock comes across it, at the latest until a full `list`.
 void tidy_up(const std::string& path);
 
 }  // namespace klock

@@ -64,7 +64,8 @@ klock-x, klock-y - a sample
 
 ## OPTIONS
 
-- `-w`, `--wait` *time*: See [klock(1)](klock.1.md#options) and [fences](klock-z.7.md#fences).
+- `-w`, `--wait` *time*: See [klock(1)](klock.1.md#options), and see [fences](klock-z.7.md#fences).
+- A [hold](klock-z.7.md#holds) ends.
 - A plain `item`: no_tag_here.
 
 ```sh
@@ -87,7 +88,8 @@ def self_test():
         path.write_text(SAMPLE)
         found, shown = check(path)
         assert not found, found
-        for part in ("KLOCK-X(1) ", "\nOPTIONS\n       -w, --wait time\n              See klock(1) and fences in klock-z(7).\n",
+        for part in ("KLOCK-X(1) ", "\nOPTIONS\n       -w, --wait time\n              See klock(1), and see fences in klock-z(7).\n",
+                     "• A hold (see klock-z(7)) ends.\n",
                      "• A plain item: no_tag_here.\n", "\n       a | b  word word", f"third: {'c' * 30}\n"):
             assert part in shown, (part, shown)
         assert "\\fB\\-\\-wait\\fR" in converted(path) and "it\\(aqs \\-a \\e" in converted(path)

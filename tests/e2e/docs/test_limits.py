@@ -15,9 +15,10 @@ def also(count):
 
 # For each row that says "refused": the words for a value of that size, and the limit.
 REFUSED = {
-    "name, group, key of --once": [(lambda n: ["run", "n" * n, "true"], 200),
-                                   (lambda n: ["run", "--group", "g" * n, "n", "true"], 200),
-                                   (lambda n: ["run", "--once", "k" * n, "n", "true"], 200)],
+    "a lock's name, or the value of --group or --once": [
+        (lambda n: ["run", "n" * n, "true"], 200),
+        (lambda n: ["run", "--group", "g" * n, "n", "true"], 200),
+        (lambda n: ["run", "--once", "k" * n, "n", "true"], 200)],
     "prefix": [(lambda n: ["run", "--prefix", "p" * n, "n", "true"], 100)],
     "duration, except --once-ttl": [(lambda n: ["run", "-w", f"{n}d", "n", "true"], 365)],
     "--once-ttl": [(lambda n: ["run", "--once", "k", "--once-ttl", f"{n}d", "n", "true"], 3653)],
@@ -27,7 +28,7 @@ REFUSED = {
     "items of --one-of": [(lambda n: ["run", "--one-of", f"1-{n}", "n", "true"], 256)],
 }
 FILES = {"configuration, password, token or certificate file": "#" * (1 << 20) + "\n",
-         "dots in keys of klock.toml": "a." * 100_000 + "a = 1\n"}
+         "dots in klock.toml, outside strings and comments": "a." * 100_000 + "a = 1\n"}
 
 
 @pytest.fixture

@@ -48,8 +48,8 @@ def parse():
     parser.add_argument("--no-peers", action="store_true", help="without etcdctl, redis-cli and redis-py")
     parser.add_argument("--json", metavar="FILE", help="write the figures there too")
     parser.add_argument("--readme", metavar="FILE", nargs="?", const="-",
-                        help="measure the table of tests/bench/README.md, and print it, or put it into FILE")
-    parser.add_argument("--ratios", action="store_true", help="measure only the ratios of that table")
+                        help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
+    parser.add_argument("--ratios", action="store_true", help="measure only the runs, hand-overs and other ratios")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
     parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, calls and marks: measure that klock too")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
@@ -101,9 +101,9 @@ def main():
     if options.json:
         pathlib.Path(options.json).write_text(json.dumps(figures.results, indent=1) + "\n", encoding="utf-8")
     if options.readme:
-        printed = readme.text(figures.results)
+        printed = readme.parts(figures.results)
         if options.readme == "-":
-            print("\n" + printed)
+            print("", *printed.values(), sep="\n\n")
         else:
             readme.put_into(pathlib.Path(options.readme), printed)
 

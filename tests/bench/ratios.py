@@ -12,8 +12,7 @@ import setups
 from costs import Walls
 from processes import cpu_to_success
 from queues import Queue
-from readme import HEAD, RATIOS
-from report import Report, text
+from report import Report
 from server_time import server_times
 from tools import FORMER, KLOCK, Bench, Tool
 from turns import compete
@@ -22,8 +21,47 @@ TRUE = shutil.which("true")
 Key = TypeVar("Key")
 
 
+class Ratio(NamedTuple):
+    """A row of the table: what the ratio is taken against, and the unit of the figure itself."""
+    base: str = "flock"
+    unit: str = "ms"
+
+
+RATIOS = {
+    "a run, flock": Ratio(),
+    "a run, default store": Ratio(),
+    "a run, Redis": Ratio(),
+    "a run, Redis with TLS": Ratio(),
+    "a run, Redis by host name": Ratio(),
+    "a run, PostgreSQL": Ratio("floor"),
+    "a run, etcdctl": Ratio(),
+    "a run, redis-cli": Ratio(),
+    "a run, redis-py": Ratio(),
+    "processor time for a run, default store": Ratio(),
+    "processor time for a run, Redis": Ratio(),
+    "processor time over TLS, one authority": Ratio("floor"),
+    "processor time over TLS, the system's authorities": Ratio("one authority"),
+    "hand-over, flock": Ratio(),
+    "hand-over, default store": Ratio(),
+    "hand-over, `local:/DIR`": Ratio(),
+    "hand-over, Redis": Ratio(),
+    "hand-over, Redis with TLS": Ratio(),
+    "hand-over, Redis by host name": Ratio(),
+    "hand-over, etcdctl": Ratio(),
+    "hand-over, PostgreSQL, 1 waiter": Ratio("etcdctl"),
+    "hand-over, PostgreSQL, 8 waiters": Ratio("etcdctl"),
+    "hand-over, PostgreSQL's floor, 1 waiter": Ratio("etcdctl"),
+    "hand-over, PostgreSQL's floor, 8 waiters": Ratio("etcdctl"),
+    "short commands a second, `local:/DIR`": Ratio(unit="a second"),
+    "short commands a second, Redis": Ratio(unit="a second"),
+    "the Redis server's time for a run": Ratio("lean", "µs"),
+    "processor time for the start of 500 local readers": Ratio("50 readers"),
+    "processor time for `force-release` of 500 local readers": Ratio("50 readers"),
+}
+
+
 class Figure(NamedTuple):
-    """One cell of the table, as one run has measured it. `row` is a key of RATIOS, and `who` is KLOCK or FORMER."""
+    """One row of the table, as one run has measured it. `row` is a key of RATIOS, and `who` is KLOCK or FORMER."""
     row: str
     who: str
     ratio: float
@@ -145,12 +183,10 @@ class Run:
 
 def add_table(report: Report, figures: list[Figure], runs: int) -> None:
     """Each cell is the median of the runs."""
-    def cell(row: str, who: str) -> str:
-        found = [figure[2:] for figure in figures if figure[:2] == (row, who)]
-        if not found:
-            return "-"
-        ratio, value = (text(statistics.median(part)) for part in zip(*found))
-        return f"{ratio} x {RATIOS[row].base}, {value}{RATIOS[row].unit}"
+    def cells(row: str, who: str) -> list[float | str]:
+        found = [(figure.value, figure.ratio) for figure in figures if (figure.row, figure.who) == (row, who)]
+        return [statistics.median(part) for part in zip(*found)] or ["-", "-"]
 
-    report.add("ratios", f"the median of {runs} run{'s' * (runs > 1)}", [*HEAD, FORMER],
-               [[row, cell(row, KLOCK), cell(row, FORMER)] for row in RATIOS])
+    report.add("ratios", f"the median of {runs} run{'s' * (runs > 1)}",
+               ["what", "unit", "figure", "ratio", "against", f"{FORMER}: figure", f"{FORMER}: ratio"],
+               [[row, ratio.unit, *cells(row, KLOCK), ratio.base, *cells(row, FORMER)] for row, ratio in RATIOS.items()])

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""tests/bench/README.md has the rows and columns that bench.py --readme prints, and the main README has its figures.
+"""tests/bench/README.md has the tables that bench.py --readme prints, with one figure in each cell, and the main README has
+its figures.
 
---self-test: the comparison finds a row and a column that differ."""
+--self-test: the comparison finds a row, a column and a cell that are wrong."""
 
-import difflib
 import re
 import sys
 
@@ -12,24 +12,26 @@ import surfaces
 sys.path.insert(0, str(surfaces.ROOT / "tests/bench"))
 import readme  # noqa: E402
 
-NAMES = [*readme.RATIOS, *readme.FIGURES]
-
 
 def differences(page):
-    part = page.partition(readme.BEGIN)[2].partition(readme.END)[0]
-    if readme.markdown(readme.HEAD, []) not in part:
-        return [f"README.md has no table with the columns {readme.HEAD}"]
-    names = re.findall(r"^\| (.*?) \|", part, re.M)[2:]
-    return [f"rows of README.md (-) and of bench.py (+): {line}" for line in difflib.ndiff(names, NAMES) if line[0] in "+-"]
+    for name, table in readme.TABLES.items():
+        head, *rows = readme.cells_on(page, name) or [[]]
+        if head != table.head():
+            yield f"{name}: README.md has no table with the columns {table.head()}"
+        elif [row[0] for row in rows] != list(table.rows):
+            yield f"{name}: README.md should have the rows {list(table.rows)}"
+        yield from (f"{name}: not one figure: {cell}" for row in rows for cell in row[1:] if not re.fullmatch(r"[\d,]+(\.\d+)?", cell))
 
 
 def self_test():
-    def page(names, head=readme.HEAD):
-        return "\n\n".join((readme.BEGIN, readme.markdown(head, [[name, "1"] for name in names]), readme.END))
-
-    assert not differences(page(NAMES))
-    for wrong in "no costs", page(NAMES[1:]), page([*NAMES, "one more"]), page(NAMES[::-1]), page(NAMES, ("what", "klock")):
-        assert differences(wrong)
+    results = {table.measure: {"rows": []} for table in readme.TABLES.values()}
+    for table in readme.TABLES.values():
+        results[table.measure]["rows"] += [{"": row, **dict.fromkeys(table.columns.values(), 7)} for row in table.rows.values()]
+    page = "".join(f"<!-- {name} -->\n\n{table.text(results)}\n\n{readme.END}\n" for name, table in readme.TABLES.items())
+    assert not list(differences(page))
+    for right, wrong in (("<!-- idle -->", ""), ("| make | 7 |\n", ""), ("| make |", "| ninja |"), ("items a second", "items"),
+                         ("| make | 7 |", "| make | 7; 8 |"), ("| make | 7 |", "| make | - |")):
+        assert len(list(differences(page.replace(right, wrong)))) == 1, wrong
 
 
 def main():
@@ -37,7 +39,7 @@ def main():
         self_test()
         return 0
     page = readme.PAGE.read_text()
-    found = differences(page)
+    found = list(differences(page))
     if not found and readme.headline(page) not in readme.MAIN_PAGE.read_text():
         found.append("the main README should have:\n" + readme.headline(page))
     print("\n".join(found))

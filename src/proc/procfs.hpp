@@ -77,7 +77,8 @@ class ProcessTree {
 pid_t living_thread_of(pid_t pid);
 
 // Calls `matches` with the path of each entry of /proc/PID/fd, "." and ".." included, and returns true at the
-// first match. False if nothing matches, or if we may not inspect the process.
+// first match. False if nothing matches, or if we may not inspect the process. A file that the process moves
+// to another descriptor during the call can be missed.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 
 // The flags of open(2) in the text of /proc/PID/fdinfo/FD.

@@ -89,11 +89,11 @@ struct PipeEnd {
   std::optional<ProcessFacts> neighbour = {};
 };
 
-// Finds the reader of `pipe`. A shell that builds a pipeline has the reading end until it has started the
-// next command (the neighbour), and the neighbour gets its own output a moment later. So their descriptors
-// count only once both are asleep. The neighbour is checked first, because zsh also sleeps while the
-// neighbour starts.
-PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant limit) {
+// Searches for the reader of `pipe`. A shell that builds a pipeline has the reading end until it has started
+// the next command (the neighbour), and the neighbour gets its own output a moment later. So their
+// descriptors count only once both are asleep. The neighbour is checked first, because zsh also sleeps while
+// the neighbour starts.
+PipeEnd search_pipeline(const Ancestors& ancestors, const OpenFile& pipe, Instant limit) {
   for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(20));;) {
     const ProcessFacts* const ancestor = reading_ancestor(ancestors, pipe);
     if (ancestor && !may_build_pipelines(*ancestor)) return {ancestor};
@@ -105,6 +105,15 @@ PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant li
     if (built || BootClock::now() >= limit) return {ancestor, std::move(neighbour)};
     sleep_until(BootClock::now() + pauses.next(), {});
   }
+}
+
+// Finds the reader of `pipe`. We read a process's descriptors one by one, so a search misses a reader that
+// moves the pipe to another descriptor just then. Each command of a pipeline makes that move once, when it
+// starts. So we search again if the result rests on having seen no neighbour.
+PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant limit) {
+  PipeEnd end = search_pipeline(ancestors, pipe, limit);
+  if (end.neighbour || (end.ancestor && !end.ancestor->only_forked)) return end;
+  return search_pipeline(ancestors, pipe, limit);
 }
 
 // Returns the ancestor shell that reads `file`, if that is a regular file without a name; otherwise nullptr.

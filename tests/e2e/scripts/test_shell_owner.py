@@ -2,8 +2,10 @@
 """A script's hold belongs to the shell that evaluates the text, whatever stands in between."""
 import os
 import shutil
+import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from support import shells
@@ -49,6 +51,22 @@ def test_a_subshell_that_is_slow_to_close_a_pipe_that_it_has_handed_on(on_local)
     """As zsh is on a busy machine."""
     inner = "exec 9< <(klock acquire n); cat <&9 & sleep 0.3 9<&-; exec 9<&-; wait"
     script = shells.start(on_local, f'eval "$({inner})" || exit; echo up; read line')
+    assert owners(on_local, script, "n") == [script.pid]
+
+
+@pytest.mark.parametrize("descriptor", [0, 8])
+def test_a_reader_that_moves_the_pipe_during_the_search_is_found(on_local, descriptor):
+    """strace freezes klock halfway through the reader's descriptors, and the reader then moves the pipe from descriptor 7."""
+    freeze = "strace -D -o calls -P /proc/$reader/fd/4 -e inject=%%stat:signal=STOP:when=1"
+    writer = f"read reader <fifo; echo $BASHPID >&3; ASAN_OPTIONS=detect_leaks=0 exec {freeze} klock acquire n"
+    reader = f"exec 7<&0 <&4; echo $BASHPID >fifo; read go; exec {descriptor}<&7 7<&-; echo moved >&3; cat <&{descriptor}"
+    calls = Path(on_local.directory, "calls")
+    calls.touch()
+    script = shells.start(on_local, f'mkfifo fifo; exec 3>&1 4<&0; eval "$( ({writer}) | ({reader}) )" || exit; echo up; read line')
+    wait_until(lambda: "stopped by SIGSTOP" in calls.read_text(), what="klock is frozen")
+    os.write(script.popen.stdin.fileno(), b"\n")
+    wait_until(lambda: "moved" in script.out, what="the pipe is moved")
+    os.kill(int(script.out.split()[0]), signal.SIGCONT)
     assert owners(on_local, script, "n") == [script.pid]
 
 

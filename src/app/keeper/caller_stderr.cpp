@@ -3,6 +3,7 @@
 
 #include "flock/file_name.hpp"
 #include "proc/process_facts.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/files/same_inode.hpp"
@@ -161,9 +162,14 @@ void CallerStderr::forget_unless_used_by(pid_t process) {
 void CallerStderr::forget_once_closed_by(pid_t process) {
   if (!inherited_ || !is_our_proc() || is_stderr_of(process, *inherited_)) return;
   const std::string ours = link_target("/proc/self/fd/" + std::to_string(inherited_->get()));
-  if (any_descriptor(process, [&](const std::string& link) { return link_target(link) == ours; })) return;
-  if (const auto facts = facts_of(process); facts && !facts->is_exiting && !facts->is_hidden())
-    inherited_.reset();
+  const auto has_closed_it = [&] {
+    return !any_descriptor(process, [&](const std::string& link) { return link_target(link) == ours; });
+  };
+  if (!has_closed_it()) return;
+  const auto facts = facts_of(process);
+  if (!facts || facts->is_exiting || facts->is_hidden()) return;
+  // A running shell moves its standard error for each redirection of a builtin, so a search can miss it.
+  if (!is_shell(*facts) || holds_while_asleep(*facts, has_closed_it)) inherited_.reset();
 }
 
 }  // namespace klock

@@ -38,7 +38,8 @@ class CallerStderr {
   void keep_pipe_of(pid_t process);
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
-  // Likewise, but any descriptor counts, and the copy stays if /proc does not show a living process.
+  // Likewise, but any descriptor counts, and the copy stays if /proc does not show a living process. It
+  // also stays while the process is a shell that is not asleep.
   void forget_once_closed_by(pid_t process);
   void forget_inherited() { inherited_.reset(); }
   // The descriptor that leads to the inherited standard error, or -1.

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import tempfile
+from pathlib import Path
 
 import pytest
 from support import shells
@@ -39,6 +40,24 @@ def test_a_socket_gets_the_message(force):
     ours, theirs = socket.socketpair()
     with ours:
         force("", stderr=theirs)
+        ours.settimeout(10 * SLOW)
+        assert b"forced the release" in ours.recv(4096)
+
+
+def test_a_socket_that_the_shell_moves_during_the_search_gets_the_message(on_local):
+    """strace freezes the keeper halfway through the shell's descriptors, and the shell then undoes its redirection."""
+    freeze = "ASAN_OPTIONS=detect_leaks=0 strace -Df -o calls -P /proc/$$/fd/3 -e inject=/^readlink:signal=STOP:when=1"
+    calls = Path(on_local.directory, "calls")
+    calls.touch()
+    ours, theirs = socket.socketpair()
+    with ours:
+        text = f"exec 3<&0; {freeze} klock acquire --pid $$ n >/dev/null; read -r x 2>/dev/null; echo moved; read -r x"
+        script = shells.start(on_local, text, stderr=theirs)
+        wait_until(lambda: "stopped by SIGSTOP" in calls.read_text(), what="the keeper is frozen")
+        os.write(script.popen.stdin.fileno(), b"\n")
+        wait_until(lambda: "moved" in script.out, what="the socket is moved")
+        os.kill(shells.keeper(on_local), signal.SIGCONT)
+        assert on_local.run("force-release", "--yes", "n").status == 0
         ours.settimeout(10 * SLOW)
         assert b"forced the release" in ours.recv(4096)
 

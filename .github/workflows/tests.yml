@@ -29,8 +29,6 @@ jobs:
     steps:
       - run: apt-get -q update && apt-get -q -y install --no-install-recommends bzip2 ca-certificates git
       - uses: actions/checkout@v7
-        with:
-          fetch-depth: 0  # the released klock is built from the history
       - run: git config --global --add safe.directory "$PWD"
       - uses: mamba-org/setup-micromamba@v3
         with:

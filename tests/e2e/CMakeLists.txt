@@ -47,7 +47,7 @@ foreach(folders ci_folders deep_folders)
 endforeach()
 # These take longest. If one of them started late, it would finish alone.
 set(long_subjects cluster every_store failover_advice flock_hidden_locks flock_stops keeper_guard latest long_outage one_of
-                  postgres_failures postgres_neighbours redlock script_steps sentinel)
+                  postgres_failures postgres_neighbours redlock samples script_steps sentinel)
 foreach(subject IN LISTS all_subjects)
   # The files of some folders mostly wait, and those of others mostly compute. An order by a hash mixes them.
   string(MD5 hash ${subject})
@@ -77,15 +77,10 @@ foreach(subject check_renew_release force_release_modes frozen_writers once stat
                  PYTEST -k "postgres and not heavy" "${path_of_${subject}}")
 endforeach()
 
-# klock_upgrade_test(last|older LEVEL MARKS): the releases are built first, with no test beside the compiler.
-function(klock_upgrade_test which level marks)
-  klock_test(e2e.build_${which} ${level} ALONE COMMAND ${KLOCK_PYTHON} -m support.releases ${which})
-  klock_e2e_test(upgrade_${which} ${level} COST 300 LABELS upgrade PYTEST -m ${marks} all_stores/upgrade.py)
-  set_tests_properties(e2e.build_${which} PROPERTIES FIXTURES_SETUP ${which}_releases)
-  set_tests_properties(e2e.upgrade_${which} PROPERTIES FIXTURES_REQUIRED ${which}_releases)
-endfunction()
-klock_upgrade_test(last CI ci)
-klock_upgrade_test(older DEEP "not ci")
+# The release is built first, with no test beside the compiler.
+klock_test(e2e.build_last_release DEEP ALONE COMMAND ${KLOCK_PYTHON} support/last_release.py)
+set_tests_properties(e2e.build_last_release PROPERTIES FIXTURES_SETUP last_release)
+set_tests_properties(e2e.deep_last_release PROPERTIES FIXTURES_REQUIRED last_release)
 
 # These start klock some 40,000 times, which the release does in half the time.
 klock_e2e_test(heavy DEEP ALONE ENVIRONMENT KLOCK=${PROJECT_SOURCE_DIR}/build/release/klock PYTEST -m heavy)

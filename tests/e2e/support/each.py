@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Calls of `klock each` for the batch n."""
+"""Calls of `klock each` for the batch n, unless they name another."""
 import json
 import tempfile
 
@@ -10,12 +10,12 @@ GATED = 'echo "$KLOCK_ITEM"; until test -e "$KLOCK_ITEM"; do sleep 0.02; done'
 STUBBORN = "trap '' TERM; " + GATED
 
 
-def start(klock, items, *words, **options):
+def start(klock, items, *words, name="n", **options):
     """`items`: the bytes of the list, or its lines. In a string each letter is a line."""
     with tempfile.TemporaryFile() as lines:
         lines.write(items if isinstance(items, bytes) else "".join(f"{item}\n" for item in items).encode())
         lines.seek(0)
-        return klock.start("each", "n", *words, stdin=lines, **options)
+        return klock.start("each", name, *words, stdin=lines, **options)
 
 
 def run(klock, items, *words, **options):

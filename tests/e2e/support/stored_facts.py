@@ -1,0 +1,288 @@
+# SPDX-License-Identifier: MIT
+"""The facts in a sample of stored data. A fact's make() lets some klock store it, and returns what check() has to know besides.
+check() asks today's klock. Checks that change the store keep to the names of their own fact."""
+import json
+import re
+
+from . import each
+from .records import jobs, story
+from .runner import let_go
+from .users import shell
+
+HOST = "sample"
+MESSAGE = 'caf\u00e9 "closed"\n\\'
+PASTED = "ca\u00adfe\u0301"  # not in its normal spelling
+ITEMS = ["7", "./a.csv", "  42", "Orders March.csv", "https://ann:s3cret@files.example/b.csv?token=t0ken&day=1"]
+DAY_MS = 86_400_000
+
+FACTS = {}
+
+
+class Lacking(Exception):
+    """The klock that makes the sample cannot store this fact."""
+
+
+def fact(kind):
+    FACTS[kind.__name__] = kind
+    return kind
+
+
+def do(klock, *words, status=0):
+    done = klock.run(*words)
+    if done.status == 64:
+        raise Lacking
+    assert done.status == status, done.err
+    return done
+
+
+def needs(klock, subcommand, option):
+    if option not in klock.run(subcommand, "--help").out:
+        raise Lacking
+
+
+def shown(klock, *words):
+    return json.loads(klock.run(*words, "--json").out)
+
+
+def part(found, *fields):
+    return tuple(found[field] for field in fields)
+
+
+@fact
+class Mark:
+    def make(store):
+        for klock in store.klock, *store.other_users[:1]:
+            do(klock, "run", "--once", "2027-01", "-m", MESSAGE, "invoices", "true")
+
+    def check(store, _):
+        for klock in store.klock, *store.other_users[:1]:
+            mark = shown(klock, "once", "show", "invoices", "2027-01")
+            assert part(mark, "completed", "host", "program", "message") == (True, HOST, "true", MESSAGE)
+            assert 29 * DAY_MS < mark["expires_in_ms"] <= 30 * DAY_MS
+            assert [do(klock, "run", "--once", key, "invoices", "echo", "ran").out for key in ("2027-01", "2027-02")] == ["", "ran\n"]
+            do(klock, "once", "clear", "invoices", "2027-01")
+            do(klock, "once", "show", "invoices", "2027-01", status=1)
+
+
+@fact
+class MarksOfPastedNames:
+    WORK = [(PASTED, "k"), ("plain", PASTED)]
+
+    def make(store):
+        for name, key in MarksOfPastedNames.WORK:
+            do(store.klock, "run", "--once", key, name, "true")
+
+    def check(store, _):
+        klock = store.klock
+        for name, key in MarksOfPastedNames.WORK:
+            assert shown(klock, "once", "show", name, key)["host"] == HOST
+            assert json.loads(klock.run("run", "--dry-run", "--json", "--once", key, name, "true").out)["result"] == "skip"
+            assert do(klock, "run", "--once", key, name, "echo", "ran").out == ""
+            do(klock, "once", "clear", name, key)
+            assert do(klock, "run", "--once", key, name, "echo", "ran").out == "ran\n"
+
+
+@fact
+class MarksOfItems:
+    def make(store):
+        needs(store.klock, "each", "--once")
+        assert each.run(store.klock, ITEMS, "true", name="import").status == 0
+        assert each.run(store.klock, ITEMS[:1], "--once", "monday", "true", name="import").status == 0
+
+    def check(store, _):
+        def printed(items, *words):
+            done = each.run(store.klock, items, *words, "echo", name="import")
+            assert done.status == 0, done.err
+            return done.out.splitlines()
+
+        assert printed([*ITEMS, "new"]) == ["new"]
+        assert printed(ITEMS[:2], "--once", "monday") == ITEMS[1:2]
+        assert json.loads(each.run(store.klock, ITEMS, "--clear", "--json", name="import").out)["cleared"] == len(ITEMS)
+        assert printed(ITEMS) == ITEMS
+
+
+@fact
+class MarksOfChangedFiles:
+    FILES = ["./a.csv", "Orders March.csv"]
+    WRITE = "echo a >a.csv; echo b >'Orders March.csv'; touch -d @1798761600.25 *.csv"
+
+    def make(store):
+        needs(store.klock, "each", "--changed")
+        shell(store.klock, MarksOfChangedFiles.WRITE)
+        assert each.run(store.klock, MarksOfChangedFiles.FILES, "--changed", "true", name="load").status == 0
+
+    def check(store, _):
+        for script, printed in (MarksOfChangedFiles.WRITE, ""), ("echo corrected >a.csv", "corrected\n"):
+            shell(store.klock, script)
+            done = each.run(store.klock, MarksOfChangedFiles.FILES, "--changed", "cat", name="load")
+            assert (done.status, done.out) == (0, printed), done.err
+
+
+@fact
+class JobRecord:
+    def make(store):
+        do(store.klock, "run", "--expect", "1d", "nightly", "true")
+        do(store.klock, "run", "nightly", "-c", "exit 3", status=3)
+
+    def check(store, _):
+        job = jobs(store.klock)["nightly"]
+        assert job["expect_ms"] == DAY_MS and job["last_success"] and {run["host"] for run in job["runs"]} == {HOST}
+        do(store.klock, "jobs", "--check", "nightly")
+        assert story(store.klock, "nightly") == ["failed", "exit 0", "exit 3"]
+        do(store.klock, "run", "nightly", "true")
+        assert story(store.klock, "nightly") == ["ok", "exit 0", "exit 3", "exit 0"]
+
+
+@fact
+class JobOutput:
+    def make(store):
+        do(store.klock, "run", "--job", "backup", "--output", "log", "db", "-c", "echo 'disk 100% full'; echo caf\u00e9; exit 4", status=4)
+
+    def check(store, _):
+        assert [part(run, "result", "output") for run in jobs(store.klock)["backup"]["runs"]] == [("exit 4", "disk 100% full\ncaf\u00e9")]
+
+
+@fact
+class SkipByUnless:
+    def make(store):
+        do(store.klock, "run", "--expect", "1d", "index", "false", status=1)
+        do(store.klock, "run", "--unless", "true", "index", "false")
+
+    def check(store, _):
+        assert story(store.klock, "index") == ["ok", "exit 1"] and jobs(store.klock)["index"]["last_success"]
+
+
+@fact
+class Pause:
+    def make(store):
+        do(store.klock, "pause", "mailing", "--for", "2d", "-m", MESSAGE)
+
+    def check(store, _):
+        klock = store.klock
+        paused = jobs(klock)["mailing"]["paused"]
+        assert paused["message"] == MESSAGE and paused["by"].endswith(HOST) and paused["until"]
+        klock.run("resume", "mail*")
+        assert "paused" in do(klock, "run", "mailing", "true", status=75).err, "a pattern ends no pause by name"
+        do(klock, "resume", "mailing")
+        do(klock, "run", "mailing", "true")
+
+
+@fact
+class PauseByPattern:
+    def make(store):
+        needs(store.klock, "pause", "--wait")
+        do(store.klock, "run", "app:sync", "true")
+        do(store.klock, "pause", "app:*", "--for", "2d")
+
+    def check(store, _):
+        do(store.klock, "run", "app:sync", "true", status=75)
+        assert do(store.klock, "resume", "app:*").out == "app:sync\n"
+        do(store.klock, "run", "app:sync", "true")
+
+
+@fact
+class Report:
+    def make(store):
+        needs(store.klock, "each", "--output-dir")
+        work = 'case $KLOCK_ITEM in 7) ;; *) echo "no such table"; exit 3; esac'
+        assert each.run(store.klock, ITEMS[:4], "--output-dir", "logs", "-c", work, name="export").status == 123
+
+    def check(store, _):
+        report = store.klock.state("export")["batch"]
+        assert part(report, "items", "done", "failed") == (4, 1, 3)
+        assert sorted(part(failure, "item", "host", "cause", "output") for failure in report["failures"]) == \
+            [(item, HOST, "exit 3", "no such table") for item in sorted(ITEMS[1:4])]
+        assert each.run(store.klock, ITEMS[:4], "true", name="export").status == 0 and store.klock.state("export")["batch"] is None
+
+
+@fact
+class MaintenanceHold:
+    def make(store):
+        out = do(store.klock, "acquire", "--for", "2d", "-m", MESSAGE, "shop").out
+        return {"token": re.search("KLOCK_TOKEN=.?([0-9a-f]{32})", out)[1], "fence": int(re.search(r"KLOCK_FENCE=.?(\d+)", out)[1]),
+                "others_see_it": [not klock.is_free("shop") for klock in store.other_users]}
+
+    def check(store, made):
+        klock = store.klock
+        (holder,) = klock.state("shop")["holders"]
+        assert part(holder, "id", "fence", "host", "message") == (made["token"][:12], made["fence"], HOST, MESSAGE)
+        assert DAY_MS < holder["expires_in_ms"] <= 2 * DAY_MS
+        excluded = [klock, *(other for other, sees_it in zip(store.other_users, made["others_see_it"]) if sees_it)]
+        for user in excluded:
+            do(user, "run", "-n", "--overdue", "1ms", "shop", "true", status=75)  # Such a hold is never overdue.
+        do(klock, "release", "--token", made["token"], "shop")
+        for user in excluded:
+            assert int(do(user, "run", "-n", "shop", "printenv", "KLOCK_FENCE").out) > made["fence"]
+
+
+@fact
+class Cooldown:
+    def make(store):
+        do(store.klock, "run", "--min-hold", "2d", "poll", "true")
+
+    def check(store, _):
+        assert store.klock.state("poll")["state"] == "cooldown"
+        do(store.klock, "run", "-n", "poll", "true", status=75)
+
+
+@fact
+class LogAndStatistics:
+    def make(store):
+        klock = store.klock
+        do(klock, "run", "-m", MESSAGE, "deploy", "true")
+        holder = klock.hold("deploy")
+        do(klock, "run", "-n", "deploy", "true", status=75)
+        do(klock, "force-release", "--yes", "--reason", "stuck", "deploy")
+        assert holder.wait() == 79
+
+    def check(store, _):
+        events = [json.loads(line) for line in do(store.klock, "log", "--json", "deploy").out.splitlines()]
+        assert [part(event, "event", "host") for event in events] == \
+            [(kind, HOST) for kind in ("acquired", "released", "acquired", "timed_out", "forced")]
+        assert (events[0]["message"], events[1]["reason"], events[4]["reason"]) == (MESSAGE, "exit 0", "stuck")
+        do(store.klock, "run", "deploy", "true")
+        (group,) = shown(store.klock, "stats", "deploy")
+        assert part(group, "acquired", "released", "timed_out", "forced") == (3, 2, 1, 1) and group["held"]["count"] == 3
+
+
+@fact
+class Results:
+    def make(store):
+        needs(store.klock, "stats", "--expect")
+        for command, status in ("true", 0), ("false", 1):
+            do(store.klock, "run", "--group", "checks", "probe", command, status=status)
+
+    def check(store, _):
+        (group,) = shown(store.klock, "stats", "checks")
+        assert part(group, "succeeded", "failed") == (1, 1) and group["last_success"] and group["last_failure"]
+
+
+# Only a process that is under way reads the next two. So their checks get an empty store, start that process, and then call
+# load(pattern, changes) for the sample's entries that match the pattern.
+
+@fact
+class NewestRun:
+    def make(store):
+        do(store.klock, "run", "--latest", "render", "true")
+
+    def check_under_way(store, _, load):
+        holder = store.klock.hold("render")
+        (waiter,) = store.klock.queue("render", 1, "echo", "ran", options=["--latest"])
+        load(r':newest"|INTO klock\.newest|\.last"', {})
+        assert (waiter.wait(), waiter.out) == (0, "") and f"@{HOST} pid" in store.klock.run("log", "render").out.partition("superseded by")[2]
+        let_go(holder)
+
+
+@fact
+class Drain:
+    def make(store):
+        needs(store.klock, "each", "--drain")
+        call = each.await_output(each.start(store.klock, "a", "-c", each.GATED), "a")
+        do(store.klock, "each", "--drain", "-w", "0", "-m", "reboot", "n", status=75)
+        return {"id": each.call_id(store.klock, call)}  # The call goes on, as its end would remove the request.
+
+    def check_under_way(store, made, load):
+        store.klock.hold("n:b")
+        call = each.await_output(each.start(store.klock, "ab", "echo"), "a")
+        load(f"drain( |%20){made['id']}", {made["id"]: each.call_id(store.klock, call)})
+        assert (call.wait(), call.out) == (75, "a\n") and re.search(f"drained by .*@{HOST} .*reboot", call.err)

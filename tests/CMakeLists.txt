@@ -36,16 +36,16 @@ add_compile_options(-O0 "SHELL:-U _FORTIFY_SOURCE")
 klock_precompile(klock_test_headers filesystem fstream random gtest/gtest.h)
 target_link_libraries(klock_test_headers PRIVATE GTest::gtest)
 
-# support/*.cpp is linked to every C++ test, but for job_driver, a program that tests start.
-add_executable(job_driver support/job_driver.cpp)
-target_link_libraries(job_driver PRIVATE klock_supervise)
+# support/*.cpp is linked to every C++ test, but for command_driver, a program that tests start.
+add_executable(command_driver support/command_driver.cpp)
+target_link_libraries(command_driver PRIVATE klock_supervise)
 file(GLOB support_sources CONFIGURE_DEPENDS support/*.cpp)
-list(FILTER support_sources EXCLUDE REGEX "job_driver")
+list(FILTER support_sources EXCLUDE REGEX "command_driver")
 add_library(klock_test_support STATIC ${support_sources})
 target_include_directories(klock_test_support PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(klock_test_support PUBLIC klock_cli GTest::gtest)
 target_precompile_headers(klock_test_support REUSE_FROM klock_test_headers)
-target_compile_definitions(klock_test_support PUBLIC "KLOCK_JOB_DRIVER=\"$<TARGET_FILE:job_driver>\"")
+target_compile_definitions(klock_test_support PUBLIC "KLOCK_COMMAND_DRIVER=\"$<TARGET_FILE:command_driver>\"")
 target_compile_definitions(klock_test_support PRIVATE "KLOCK_POSTGRES_DATA=\"${CMAKE_CURRENT_SOURCE_DIR}/support/postgres_data\"")
 
 add_custom_target(klock_deep)  # the programs that only `tests/run deep` needs
@@ -82,7 +82,7 @@ function(klock_cpp_tests target directory filter)
   add_executable(${target} ${sources})
   target_precompile_headers(${target} REUSE_FROM klock_test_headers)
   target_link_libraries(${target} PRIVATE klock_test_support GTest::gtest_main)
-  add_dependencies(${target} klock job_driver)
+  add_dependencies(${target} klock command_driver)
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 TEST_PREFIX "${directory}."
                        TEST_FILTER ${filter} PROPERTIES TIMEOUT ${cpp_test_timeout} LABELS ${directory})
   # gtest_discover_tests() takes no lists as property values; ctest reads this file after the discovery.
@@ -179,6 +179,6 @@ if(hiredis_1)
   add_executable(klock_hiredis_1 EXCLUDE_FROM_ALL unit/store/redis/reply_test.cpp ${subjects})
   add_dependencies(klock_deep klock_hiredis_1)
   target_include_directories(klock_hiredis_1 SYSTEM BEFORE PRIVATE ${PROJECT_SOURCE_DIR}/build/tools/hiredis-1/root/usr/include)
-  target_link_libraries(klock_hiredis_1 PRIVATE ${hiredis_1} klock_lease klock_net GTest::gtest_main)
+  target_link_libraries(klock_hiredis_1 PRIVATE ${hiredis_1} klock_jobs klock_net GTest::gtest_main)
   klock_test(unit.hiredis-1 DEEP COMMAND klock_hiredis_1 --gtest_brief=1 --gtest_filter=RedisReply.*)
 endif()

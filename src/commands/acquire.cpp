@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 // `klock acquire`: takes a lock for the calling shell, and prints the shell code that exports its token.
-#include "app/acquire/fallback.hpp"
-#include "app/acquire/make_claim.hpp"
-#include "app/acquire/overdue.hpp"
-#include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
+#include "app/locking/fallback.hpp"
+#include "app/locking/make_claim.hpp"
+#include "app/locking/overdue.hpp"
+#include "app/locking/pool.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"

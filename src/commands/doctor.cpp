@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock doctor`: checks whether locks are safe with this store, these settings and this system.
-#include "app/acquire/lease_advice.hpp"
 #include "app/context.hpp"
+#include "app/locking/lease_advice.hpp"
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
 #include "config/values/duration.hpp"

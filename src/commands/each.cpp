@@ -23,9 +23,9 @@ namespace {
 void plan_call(Plan& plan) {
   plan.missing.reset();
   plan.claims.front().job->is_reader = false;
-  plan.job.max_hold = {};
-  plan.job.tree = plan.job.bound_forwarded = false;
-  plan.job.stop_signal = SIGTERM;
+  plan.command.max_hold = {};
+  plan.command.tree = plan.command.bound_forwarded = false;
+  plan.command.stop_signal = SIGTERM;
 }
 
 // Returns false after it has reported a failure, which counts as one of --output would.
@@ -73,7 +73,7 @@ Status call_steps(Run& run, Batch& batch) {
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};
   prctl(PR_GET_NAME, process_name.data());
-  run.plan.job.function = [&](int output_fd) {
+  run.plan.command.function = [&](int output_fd) {
     batch.output_fd = output_fd;
     prctl(PR_SET_NAME, process_name.data());
     return dispatch_items(batch, run.context(), run.signals, *state);

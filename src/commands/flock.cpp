@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 // `klock flock`: a replacement for flock(1) that also takes a lock in the store, to exclude other hosts.
-#include "app/acquire/fallback.hpp"
-#include "app/acquire/make_claim.hpp"
-#include "app/acquire/overdue.hpp"
 #include "app/dry_run/dry_run.hpp"
 #include "app/flock/flock_command.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/jobs/output_file.hpp"
+#include "app/locking/fallback.hpp"
+#include "app/locking/make_claim.hpp"
+#include "app/locking/overdue.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/start_hint.hpp"

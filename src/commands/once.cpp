@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // `klock once`: shows or clears the marker that a successful `klock run --once` has left.
-#include "app/acquire/make_claim.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
+#include "app/locking/make_claim.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"

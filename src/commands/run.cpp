@@ -15,7 +15,7 @@ namespace {
 void clear_outcome_if_killed(Run& run) {
   const std::string& path = run.settings.outcome_file.value;
   if (path.empty()) return;
-  auto& on_klock_gone = run.plan.job.on_klock_gone;
+  auto& on_klock_gone = run.plan.command.on_klock_gone;
   on_klock_gone = [earlier = EarlierOutcome(path), release = on_klock_gone](bool started, Instant deadline) {
     earlier.clear(k_report_start);
     release(started, deadline);

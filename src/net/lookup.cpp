@@ -123,8 +123,8 @@ class ResolverProcess {
   int end() {
     const pid_t pid = std::exchange(pid_, 0);
     int status = 0;
-    // After the guard's death the klock process reaps all its children (supervise/job.cpp). If it has reaped
-    // the resolver, the pid may belong to another process by now, and must not be killed.
+    // After the guard's death the klock process reaps all its children (supervise/guarded_command.cpp). If it
+    // has reaped the resolver, the pid may belong to another process by now, and must not be killed.
     if (pid <= 0 || waitpid(pid, &status, WNOHANG) != 0) return status;
     kill(pid, SIGKILL);
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {

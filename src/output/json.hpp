@@ -4,7 +4,7 @@
 #pragma once
 
 #define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
-#include "lease/jobs/batch_status.hpp"
+#include "jobs/batch_status.hpp"
 #include "lease/lock_state.hpp"
 #include "util/fatal.hpp"
 #include "util/text/wall_time.hpp"

@@ -2,7 +2,7 @@
 // Formats lock states as text and JSON for `klock status` and `klock list`, and a marker as JSON.
 #pragma once
 
-#include "lease/jobs/batch_status.hpp"
+#include "jobs/batch_status.hpp"
 #include "lease/lock_state.hpp"
 
 #include <optional>

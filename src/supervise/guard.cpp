@@ -43,7 +43,7 @@ constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 constexpr Duration k_duplicate_window = milliseconds(1000);
 
 constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
-constexpr Duration k_time_for_releases = std::chrono::seconds(2);  // see JobOptions::function
+constexpr Duration k_time_for_releases = std::chrono::seconds(2);  // see CommandOptions::function
 
 // The wait status of timeout(1) after it has signalled its command.
 constexpr int k_status_of_timeout = k_exit_max_hold << 8;
@@ -75,7 +75,7 @@ struct CommandState {
   bool has_timed_out_ = false;  // timeout(1) has sent that signal
   int sent_stop_signal_ = 0;    // stays 0 if the stop begins with SIGKILL
   Instant kill_at_ = k_never;
-  Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
+  Instant spare_at_ = k_never;  // when the wait for CommandOptions::spare_survivors ends
   Duration time_to_kill_{};     // see time_to_kill()
   bool killing_ = false;
   std::optional<SignalDenied> refusal_;  // set once a process has refused a signal of the stop
@@ -86,7 +86,7 @@ struct CommandState {
 
 class Guard : private CommandState {
  public:
-  Guard(Fd socket, GuardState& shared, JobOptions& options, const DeadMansSwitch& last_resort)
+  Guard(Fd socket, GuardState& shared, CommandOptions& options, const DeadMansSwitch& last_resort)
       : socket_(std::move(socket)), shared_(shared), options_(options), last_resort_(last_resort) {}
   [[noreturn]] void run();
 
@@ -142,12 +142,12 @@ class Guard : private CommandState {
   bool outlived_ = false;
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
-  JobOptions& options_;
+  CommandOptions& options_;
   const DeadMansSwitch& last_resort_;
   std::optional<Instant> armed_for_ = k_never;  // the time `timer_` is set to; nullopt once it has fired
   Instant max_hold_at_ = k_never;
   std::array<Forwarded, NSIG> forwarded_{};  // by signal number
-  bool at_check_ = !options_.check.empty();  // true until the check (JobOptions::check) has ended
+  bool at_check_ = !options_.check.empty();  // true until the check (CommandOptions::check) has ended
 };
 
 void Guard::run() {
@@ -613,7 +613,7 @@ void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
 
 }  // namespace
 
-void be_the_guard(Fd socket, GuardState& shared, JobOptions& options, const DeadMansSwitch& last_resort) {
+void be_the_guard(Fd socket, GuardState& shared, CommandOptions& options, const DeadMansSwitch& last_resort) {
   Guard(std::move(socket), shared, options, last_resort).run();
 }
 

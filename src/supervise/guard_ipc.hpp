@@ -2,7 +2,7 @@
 // What the klock process and its guard exchange: shared memory, messages to the guard, and reports from it.
 #pragma once
 
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 #include "supervise/stop_margins.hpp"
 
 #include <sys/types.h>
@@ -51,8 +51,8 @@ enum class GuardDuty : std::uint8_t { first_run, idle, later_run };
 struct GuardState {
   std::atomic<std::int64_t> deadline_ns{INT64_MAX};  // the end of the lease, as an Instant
   std::atomic<StopCause> stop{StopCause::none};      // why the klock process wants a stop; set only once
-  std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // see Job::bound_kill_after()
-  std::atomic<bool> stays{false};  // see Job::is_guard_staying(); the klock process clears it
+  std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // see GuardedCommand::bound_kill_after()
+  std::atomic<bool> stays{false};  // see GuardedCommand::is_guard_staying(); the klock process clears it
   std::atomic<int> passed_on{0};   // the guard writes these two; see CommandEnded
   std::atomic<int> outlasted{0};
   // The command's process writes the next four members itself, between its fork and its exec.
@@ -64,9 +64,9 @@ struct GuardState {
   std::atomic<GuardDuty> duty{
       GuardDuty::first_run};  // the guard sets `idle`, and the klock process ends that
   SharedTexts environment;    // NAME=VALUE
-  SharedTexts later_run;      // of its JobOptions: `note`, `program`, and then `argv`
+  SharedTexts later_run;      // of its CommandOptions: `note`, `program`, and then `argv`
 
-  Duration kill_after(const JobOptions& options) const {
+  Duration kill_after(const CommandOptions& options) const {
     return std::min(options.kill_after, Duration(most_kill_after_ns.load(std::memory_order_relaxed)));
   }
   Instant deadline() const { return Instant(Duration(deadline_ns.load(std::memory_order_relaxed))); }
@@ -103,7 +103,7 @@ inline constexpr Duration k_unstoppable_poll = std::chrono::milliseconds(200);
 
 // When a stop has to begin, so that the command is dead by the deadline. Returns k_never if there is no
 // deadline, or if the command may outlive it (--on-lost warn).
-inline Instant stop_begins(const GuardState& shared, const JobOptions& options) {
+inline Instant stop_begins(const GuardState& shared, const CommandOptions& options) {
   const Instant deadline = shared.deadline();
   if (!options.stop_at_deadline || deadline == k_never) return k_never;
   return deadline - margins_of_command(shared.kill_after(options)).stop;

@@ -65,7 +65,7 @@ struct Image {
 
 struct ChildArguments {
   const Image& image;
-  const JobOptions& options;
+  const CommandOptions& options;
   const pid_t guard;
   const pid_t group;
   GuardState& shared;
@@ -128,7 +128,7 @@ int child_main(void* argument) {
   _exit(127);
 }
 
-int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& shared,
+int run_image(const Image& image, const CommandOptions& options, pid_t group, GuardState& shared,
               const DeadMansSwitch& last_resort) {
   Fd status;
   if (group != 0)
@@ -153,7 +153,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
 
 }  // namespace
 
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared,
+int spawn_command(const Program& program, const CommandOptions& options, pid_t group, GuardState& shared,
                   const DeadMansSwitch& last_resort) {
   const Pointers environment = merge_environment(shared);
   Pointers argv;

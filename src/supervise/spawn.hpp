@@ -17,13 +17,13 @@ struct Program {
   bool reads_nothing = false;  // its stdin is /dev/null
 };
 
-// Runs `program`, or JobOptions::function, as a child of the calling process, in process group `group` (0: a
-// new group), with the variables of `shared.environment` added to ours. Returns 0, or the errno of the fork
-// or exec. The child's pid is in `shared.command` (0 after a failure). As with execvp(3), a file of no known
-// format is given to /bin/sh. A new group becomes the target of `last_resort`. Blocks until the exec is done.
-// Preconditions: the process has one thread, all signals are blocked, and all our own descriptors are
+// Runs `program`, or CommandOptions::function, as a child of the calling process, in process group `group`
+// (0: a new group), with the variables of `shared.environment` added to ours. Returns 0, or the errno of the
+// fork or exec. The child's pid is in `shared.command` (0 after a failure). As with execvp(3), a file of no
+// known format is given to /bin/sh. A new group becomes the target of `last_resort`. Blocks until the exec is
+// done. Preconditions: the process has one thread, all signals are blocked, and all our own descriptors are
 // close-on-exec.
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared,
+int spawn_command(const Program& program, const CommandOptions& options, pid_t group, GuardState& shared,
                   const DeadMansSwitch& last_resort);
 
 }  // namespace klock

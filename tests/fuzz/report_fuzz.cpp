@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "fuzz/fuzz.hpp"
-#include "lease/jobs/job_status.hpp"
+#include "jobs/job_status.hpp"
 #include "output/jobs/batch_text.hpp"
 #include "output/state_text.hpp"
 

@@ -19,19 +19,20 @@ BELOW = {
     "config": ["util"],
     "net": ["config", "util"],
     "lease": ["util"],
+    "jobs": ["lease", "util"],
     "holder": ["lease", "proc", "util"],
     "supervise": ["proc", "util"],
     "flock": ["proc", "util"],
-    "output": ["lease", "util"],
+    "output": ["jobs", "lease", "util"],
     "journal": ["lease", "util"],
-    "store/local": ["holder", "lease", "proc", "util"],
-    "store/redis": ["net", "lease", "config", "util"],
-    "store/redlock": ["store/redis", "lease", "config", "util"],
+    "store/local": ["holder", "jobs", "lease", "proc", "util"],
+    "store/redis": ["net", "jobs", "lease", "config", "util"],
+    "store/redlock": ["store/redis", "jobs", "lease", "config", "util"],
     "store/rules": ["lease", "util"],
-    "store/postgres": ["store/rules", "net", "lease", "config", "util"],
+    "store/postgres": ["store/rules", "net", "jobs", "lease", "config", "util"],
     "store": ["store/local", "store/redis", "store/redlock", "store/postgres", "lease", "config", "util"],
-    "app": ["store", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
-    "commands": ["app", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
+    "app": ["store", "journal", "output", "flock", "supervise", "holder", "jobs", "lease", "config", "proc", "util"],
+    "commands": ["app", "journal", "output", "flock", "supervise", "holder", "jobs", "lease", "config", "proc", "util"],
     "cli": ["commands", "app", "output", "config", "util"],
     "": ["cli", "util"],
 }
@@ -40,13 +41,12 @@ BELOW = {
 LAYERS = {
     "util": ["text", ".", "threads", "files"],
     "config": ["values", "url", "."],
-    "lease": [".", "jobs"],
     "output": [".", "log", "statistics", "jobs", "watch"],
     "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
     "store/rules": [".", "driver"],
     "store/postgres": ["wire", "sql", "doctor", "."],
-    "app": ["settings", ".", "stop", "wait", "lookup", "compat", "nesting", "jobs", "reports", "acquire", "keeper", "script", "run", "flock", "each", "dry_run"],
+    "app": ["settings", ".", "stop", "wait", "lookup", "compat", "nesting", "jobs", "reports", "locking", "keeper", "script", "run", "flock", "each", "dry_run"],
 }
 
 # The room and the layer of each folder.
@@ -118,7 +118,7 @@ def self_test():
     }
     bad = {
         "util/fd.hpp": '#include "lease/name.hpp"\n',
-        "supervise/job.cpp": '  #  include "lease/name.hpp"\n',
+        "supervise/guarded_command.cpp": '  #  include "lease/name.hpp"\n',
         "commands/run.cpp": '#include "store/redis/wire/connection.hpp"\n',
         "lease/renewer.cpp": "#include <hiredis/hiredis.h>\n",
         "store/postgres/postgres_store.cpp": "#include <libpq-fe.h>\n",

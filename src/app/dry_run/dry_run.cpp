@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/dry_run/dry_run.hpp"
 
-#include "app/acquire/lease_advice.hpp"
 #include "app/dry_run/file_forecast.hpp"
 #include "app/jobs/output_file.hpp"
+#include "app/locking/lease_advice.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/config_file.hpp"
 #include "config/unread_settings.hpp"
@@ -55,7 +55,8 @@ DryRunReport describe_plan(const RunRequest& request, const Context& context, co
   report.expect = plan.claims.front().job->expect;
   if (settings.min_hold.value > Duration::zero())
     report.min_hold = std::chrono::ceil<Milliseconds>(settings.min_hold.value);
-  report.program = plan.job.program.empty() ? plan.job.argv[0] : absolute_program(plan.job.program);
+  report.program =
+      plan.command.program.empty() ? plan.command.argv[0] : absolute_program(plan.command.program);
   report.unread_variables = unread_variables(settings);
   report.unread_files = unread_files(request.flags, settings);
   return report;
@@ -63,7 +64,7 @@ DryRunReport describe_plan(const RunRequest& request, const Context& context, co
 
 // If the command could not be started, says so and returns the status of a real run; otherwise returns 0.
 int forecast_start(const std::string& name, const Context& context, const Plan& plan, DryRunReport& report) {
-  const std::string& word = plan.missing ? plan.missing->program : plan.job.argv[0];
+  const std::string& word = plan.missing ? plan.missing->program : plan.command.argv[0];
   const int error = plan.missing ? plan.missing->error : interpreter_error(word);
   if (error == 0) return k_exit_ok;
   report.forecast = {Forecast::Action::fail, describe_failed_start(word, error)};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/dry_run/lock_forecast.hpp"
 
-#include "app/acquire/overdue.hpp"
+#include "app/locking/overdue.hpp"
 #include "app/wait/waiting.hpp"
 #include "config/values/duration.hpp"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/dry_run/store_forecast.hpp"
 
-#include "app/acquire/fallback.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/dry_run/lock_forecast.hpp"
+#include "app/locking/fallback.hpp"
 #include "holder/identity.hpp"
 
 #include <algorithm>

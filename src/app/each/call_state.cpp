@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/call_state.hpp"
 
-#include "lease/jobs/job_line.hpp"
+#include "jobs/job_line.hpp"
 #include "output/escape.hpp"
 #include "output/message.hpp"
 #include "util/text/text_field.hpp"

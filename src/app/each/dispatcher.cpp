@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/dispatcher.hpp"
 
-#include "app/acquire/overdue.hpp"
 #include "app/each/drain.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/workers.hpp"
+#include "app/locking/overdue.hpp"
 #include "app/wait/waiting.hpp"
 #include "output/escape.hpp"
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 #include "util/command_line.hpp"
 #include "util/exit_status.hpp"
 #include "util/random.hpp"

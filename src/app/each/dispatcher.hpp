@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// For JobOptions::function. Blocks until all workers have ended, and returns the status of klock-each(1),
+// For CommandOptions::function. Blocks until all workers have ended, and returns the status of klock-each(1),
 // with 75 in place of -E. After an ending signal the process may die of that signal instead.
 int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals, CallState& state);
 

@@ -4,7 +4,7 @@
 #include "app/each/progress_line.hpp"
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 #include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 #include "util/text/unicode.hpp"
@@ -51,7 +51,7 @@ Result<std::optional<ItemEnd>> try_item_lock(Run& run) {
 }
 
 // Words a failure as `klock run` would, but in one line. Returns nullopt if the command has succeeded.
-std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, const JobOutcome& end) {
+std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, const CommandOutcome& end) {
   std::string cause = describe_end(end);
   if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on; signal != 0)
     cause = "the command was interrupted by SIG" + signal_name(signal);
@@ -59,7 +59,7 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
     cause = "the command was stopped";
   std::string why = cause;
   std::string hint;
-  run.outcome.decide(end, run.settings, run.plan.job.argv[0],
+  run.outcome.decide(end, run.settings, run.plan.command.argv[0],
                      [&](const std::string& what, const std::string& advice) {
                        why = what;
                        hint = advice;
@@ -103,7 +103,7 @@ ItemResult end_for_file(const Batch& batch, const Context& context, std::string_
 // Returns the state of the item's file if that differs from the state at the start of the call. A network
 // file system may stall for longer than the lease lasts, so see renew_during() for `end`.
 std::optional<FileState> change_of_file(const Batch& batch, Run& run, std::string_view item,
-                                        JobOutcome& end) {
+                                        CommandOutcome& end) {
   const FileState* const listed = batch.file_of(item);
   if (listed == nullptr) return std::nullopt;
   FileState current;
@@ -112,7 +112,7 @@ std::optional<FileState> change_of_file(const Batch& batch, Run& run, std::strin
 }
 
 // For --output-dir. See change_of_file() for `end`.
-Status open_item_output(const Batch& batch, Run& run, std::string_view item, JobOutcome& end) {
+Status open_item_output(const Batch& batch, Run& run, std::string_view item, CommandOutcome& end) {
   const auto path = batch.output_path_of(item);
   if (!path || end.has_stop_request_or_loss()) return {};
   Result<OutputFile> file;
@@ -125,14 +125,14 @@ Status open_item_output(const Batch& batch, Run& run, std::string_view item, Job
 
 // Runs the command under the item's lock, and releases the lock.
 Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
-  JobOutcome before;
+  CommandOutcome before;
   if (const auto change = change_of_file(batch, run, item, before)) {
-    run.job.reset();
+    run.command.reset();
     run.locks->give_up("the file has changed or is missing");
     return end_for_file(batch, run.context(), item, *change);
   }
   if (const Status opened = open_item_output(batch, run, item, before); !opened) {
-    run.job.reset();
+    run.command.reset();
     run.locks->give_up(opened.error().what);
     return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");
   }
@@ -159,9 +159,9 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
 // Lets the guard serve later items too. In the guard's memory, `run` and `request` stay those of its first
 // item until on_later_run changes them.
 void plan_later_items(const Batch& batch, Run& run, RunRequest& request, std::string_view item) {
-  JobOptions& job = run.plan.job;
-  job.note = run.plan.claims.front().token.value + ' ' + std::to_string(batch.position_of(item));
-  job.on_later_run = [&](const std::string& note) {
+  CommandOptions& command = run.plan.command;
+  command.note = run.plan.claims.front().token.value + ' ' + std::to_string(batch.position_of(item));
+  command.on_later_run = [&](const std::string& note) {
     const std::size_t space = note.find(' ');
     request = request_for_item(batch, batch.items.at(*to_number<std::size_t>(note.substr(space + 1))));
     replan_claim(run.plan, request, run.settings, {note.substr(0, space)});
@@ -174,9 +174,9 @@ Result<ItemResult> item_steps(const Batch& batch, Run& run, RunRequest& request,
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
   if (missing) return report_missing_program(batch, run, *missing);
   run.plan.output_fd = batch.output_fd;
-  run.plan.job.kept_fds = {worker.kept_fd};
+  run.plan.command.kept_fds = {worker.kept_fd};
   plan_later_items(batch, run, request, item);
-  run.earlier_job = std::move(worker.idle_job);
+  run.earlier_command = std::move(worker.idle_command);
   KLOCK_TRY(refusal, try_item_lock(run));
   if (refusal) return ItemResult{*refusal};
   worker.on_acquired();
@@ -195,7 +195,7 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
   if (!request.once) return end_for_file(batch, context, item, *batch.file_of(item));
   Run run{request, context.settings, *reader, FallbackPolicy(context)};
   auto result = item_steps(batch, run, request, item, worker);
-  if (run.job && run.job->is_guard_idle()) worker.idle_job = std::move(run.job);
+  if (run.command && run.command->is_guard_idle()) worker.idle_command = std::move(run.command);
   if (result && result->end == ItemEnd::failed)
     result->output = shortened(run.output.last_line(), k_longest_output);
   return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};

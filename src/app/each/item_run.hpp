@@ -3,7 +3,7 @@
 #pragma once
 
 #include "app/each/batch.hpp"
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 #include "supervise/signals.hpp"
 
 namespace klock {
@@ -17,9 +17,10 @@ struct ItemResult {
 
 // What a worker keeps from item to item.
 struct WorkerState {
-  int kept_fd = -1;                    // each guard keeps this descriptor open until it ends
-  std::function<void()> on_acquired;   // is called before an item's command starts
-  std::unique_ptr<Job> idle_job = {};  // its guard can serve the next item, and is a child of the worker
+  int kept_fd = -1;                   // each guard keeps this descriptor open until it ends
+  std::function<void()> on_acquired;  // is called before an item's command starts
+  std::unique_ptr<GuardedCommand> idle_command =
+      {};  // its guard can serve the next item, and is a child of the worker
 };
 
 // Blocks until the item's processes have ended and its lock is released, and leaves no thread behind.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/workers.hpp"
 
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 #include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
@@ -53,7 +53,7 @@ void serve_items(const Batch& batch, Context context, const SignalReader& signal
   for (std::size_t position = 0;;) {
     if (wait_ready(socket, POLLIN, BootClock::now() + k_batch_idle_time, {}) == Ready::timeout) {
       connection.reset();
-      worker.idle_job.reset();
+      worker.idle_command.reset();
     }
     if (TEMP_FAILURE_RETRY(recv(socket, &position, sizeof position, 0)) <= 0) return;
     if (!connection) connection.emplace(*context.store);
@@ -64,8 +64,9 @@ void serve_items(const Batch& batch, Context context, const SignalReader& signal
     else
       connection->keep_to_budget(BootClock::now() + k_batch_idle_time, {});
     answer(report_of(result));
-    // The background processes of earlier items have become our children. Only its Job may reap a guard.
-    while (!worker.idle_job && waitpid(-1, nullptr, WNOHANG) > 0) {
+    // The background processes of earlier items have become our children. Only its GuardedCommand may reap a
+    // guard.
+    while (!worker.idle_command && waitpid(-1, nullptr, WNOHANG) > 0) {
     }
   }
 }

@@ -30,11 +30,11 @@ bool hand_over(Run& run, FlockInvocation& invocation, Work& work) {
   if (!run.fallback.is_locked()) return false;
   HeldLock& lock = run.locks->first();
   lock.succeeded = result_of(work.end) == RunResult::succeeded;
-  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end, run.job);
+  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end, run.command);
 }
 
 // Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.
-void release_in_background(HeldLock& lock, const JobOutcome& end) {
+void release_in_background(HeldLock& lock, const CommandOutcome& end) {
   lock.thread->join();
   lock.hold->prepare_fork();
   if (fork() != 0) return;
@@ -65,15 +65,15 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   if (!can_start) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
   run.plan.claims.front().changes_mode = invocation.changes_mode();
-  run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
+  run.plan.command.kept_fds = {invocation.fd(), invocation.open_probe()};
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };
   // Unlike `klock run`, flock(1) does not wait for the daemons of `setsid PROGRAM`.
-  run.plan.job.tree = run.settings.tree.value;
+  run.plan.command.tree = run.settings.tree.value;
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
-  run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
-  run.plan.job.on_stopped = [&](Instant limit) { return invocation.stop_left_behind(limit); };
-  run.plan.job.on_klock_gone = [&](bool started, Instant deadline) {
+  run.plan.command.spare_survivors = !run.plan.command.bound_forwarded;
+  run.plan.command.on_stopped = [&](Instant limit) { return invocation.stop_left_behind(limit); };
+  run.plan.command.on_klock_gone = [&](bool started, Instant deadline) {
     end_in_guard(run, invocation, started, deadline);
   };
 

@@ -179,7 +179,7 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
 }
 
 // Nobody will renew the lease, so for those who still have the file it is as good as lost.
-void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) {
+void FlockInvocation::end_without_keeper(const HeldLock& lock, CommandOutcome& end) {
   // Without descendants, is_left_to_others() has found a copy of the descriptor already.
   if (!lock.lost && !file_.is_inherited() && may_have_descendants() && !file_.reopen_and_check_for_copies())
     return;
@@ -192,7 +192,7 @@ void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) 
 
 // Our callers learn of a stop from the exit status, but the rest of our pipeline and the script's jobs do
 // not.
-void FlockInvocation::warn_of_other_users(JobOutcome& end) const {
+void FlockInvocation::warn_of_other_users(CommandOutcome& end) const {
   const std::vector<ProcessFacts> callers = ancestor_processes();
   std::vector<ProcessFacts> others;
   for (const FileLockUser& user : users_of(*lock_, Descriptors::low, fd()))
@@ -206,12 +206,13 @@ void FlockInvocation::warn_of_other_users(JobOutcome& end) const {
   if (end.survivor.empty()) end.survivor = warning->what;
 }
 
-bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
-                                std::unique_ptr<Job>& job) {
+bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
+                                CommandOutcome& end, std::unique_ptr<GuardedCommand>& command) {
   const bool has_lock = follow_lock();
   const bool was_stopped = end.stopped != StopCause::none || end.stop_request ||
                            (lock.lost && context.settings.on_lost.value == OnLost::stop);
-  if (!job->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file()) job.reset();
+  if (!command->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file())
+    command.reset();
   if (!is_left_to_others(was_stopped)) return false;
   const auto warn = [&](const char* why) {
     context.tell(request_.name, why, "other hosts can take the lock while the file is still locked here");
@@ -241,7 +242,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   if (lock.lost || !has_lock) return false;
   left_behind_ = all_descendants(getpid());
   const bool is_kept = start_keeper(context, lock, claim, true);
-  job.reset();
+  command.reset();
   if (!is_kept && is_host_only()) return warn("cannot start the keeper");
   if (!is_kept) {
     end_without_keeper(lock, end);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_invocation.hpp"
 
-#include "app/acquire/fallback.hpp"
 #include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/jobs/job_writer.hpp"
+#include "app/locking/fallback.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/run/plan.hpp"
 #include "app/wait/waiting.hpp"

@@ -3,10 +3,10 @@
 // store. FlockInvocation takes the file's lock, and ties the hold in the store to it.
 #pragma once
 
-#include "app/acquire/overdue.hpp"
 #include "app/context.hpp"
 #include "app/flock/periodic_check.hpp"
 #include "app/flock/queued_reader.hpp"
+#include "app/locking/overdue.hpp"
 #include "app/requests.hpp"
 #include "app/run/supervisor.hpp"
 #include "flock/flock_file.hpp"
@@ -88,8 +88,8 @@ class FlockInvocation {
   // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
   // inherited descriptor are not stopped here. Resets `job`, but only once a keeper has relieved a guard that
   // is staying. Adds to `end` what the failure or delay of a keeper means for the outcome.
-  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
-                 std::unique_ptr<Job>& job);
+  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, CommandOutcome& end,
+                 std::unique_ptr<GuardedCommand>& command);
 
   // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
   // still has the file's lock and the store has leases, hands the hold to a keeper; if that fails, unlocks
@@ -132,8 +132,8 @@ class FlockInvocation {
   bool follow_lock();
   bool is_left_to_others(bool was_stopped);
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
-  void end_without_keeper(const HeldLock& lock, JobOutcome& end);
-  void warn_of_other_users(JobOutcome& end) const;
+  void end_without_keeper(const HeldLock& lock, CommandOutcome& end);
+  void warn_of_other_users(CommandOutcome& end) const;
   int report_busy_file();
   Result<std::string> path_of_descriptor() const;
   Result<bool> defer_downgrade();

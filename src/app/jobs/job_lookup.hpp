@@ -4,8 +4,8 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "lease/jobs/job_record.hpp"
-#include "lease/jobs/job_status.hpp"
+#include "jobs/job_record.hpp"
+#include "jobs/job_status.hpp"
 
 namespace klock {
 

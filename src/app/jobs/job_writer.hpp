@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-// Adds the lines to the records of jobs that no store writes by itself (lease/jobs/job_line.hpp).
+// Adds the lines to the records of jobs that no store writes by itself (jobs/job_line.hpp).
 #pragma once
 
 #include "app/context.hpp"
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 
 namespace klock {
 

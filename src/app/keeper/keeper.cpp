@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper.hpp"
 
-#include "app/acquire/lease_advice.hpp"
-#include "app/acquire/release_rounds.hpp"
-#include "app/acquire/repeated_release.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/keeper/stop_notice.hpp"
+#include "app/locking/lease_advice.hpp"
+#include "app/locking/release_rounds.hpp"
+#include "app/locking/repeated_release.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "app/stop/stop_wait.hpp"
 #include "holder/hold_label.hpp"

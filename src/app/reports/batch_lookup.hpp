@@ -4,7 +4,7 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "lease/jobs/job_status.hpp"
+#include "jobs/job_status.hpp"
 
 namespace klock {
 

@@ -2,7 +2,7 @@
 // The rate at which the marks of a batch have appeared lately, and the end that follows from it. Pure.
 #pragma once
 
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 
 #include <deque>
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 #include "util/fd.hpp"
 #include "util/threads/thread.hpp"
 

@@ -3,7 +3,7 @@
 // that of its job or pool, and those of the locks that it has taken before it had to wait for another.
 #pragma once
 
-#include "app/acquire/lock_set.hpp"
+#include "app/locking/lock_set.hpp"
 #include "app/run/plan.hpp"
 
 namespace klock {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/plan.hpp"
 
-#include "app/acquire/make_claim.hpp"
 #include "app/context.hpp"
+#include "app/locking/make_claim.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "config/values/option.hpp"
 #include "holder/hold_environment.hpp"
@@ -75,20 +75,20 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   return claims;
 }
 
-Result<JobOptions> make_job_options(const RunRequest& request, const Settings& settings) {
+Result<CommandOptions> make_command_options(const RunRequest& request, const Settings& settings) {
   KLOCK_TRY(signal, stop_signal(settings));
   KLOCK_CHECK(check_kill_after(settings));
-  JobOptions job;
-  job.argv = command_of(request);
-  if (request.unless) job.check = shell_command(*request.unless);
-  job.stop_signal = signal;
-  job.kill_after = settings.kill_after.value;
-  job.bound_forwarded = settings.kill_after.given();
-  job.max_hold = settings.max_hold.value;
-  job.stop_at_deadline = settings.on_lost.value == OnLost::stop;
-  job.tree = settings.tree.value;
-  job.report_start = false;
-  return job;
+  CommandOptions options;
+  options.argv = command_of(request);
+  if (request.unless) options.check = shell_command(*request.unless);
+  options.stop_signal = signal;
+  options.kill_after = settings.kill_after.value;
+  options.bound_forwarded = settings.kill_after.given();
+  options.max_hold = settings.max_hold.value;
+  options.stop_at_deadline = settings.on_lost.value == OnLost::stop;
+  options.tree = settings.tree.value;
+  options.report_start = false;
+  return options;
 }
 
 // Looks up argv[0] and stores its path in `program`. Returns the reason if it cannot be run.
@@ -104,22 +104,23 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
 // If the command is `setsid PROGRAM`, turns on --tree, which alone reaches a job in another session, and
 // gives setsid the option -w unless it is busybox's. Without a terminal the command leads a process
 // group, so without -w setsid(1) would fork and return at once, and the job would run without the lock.
-void wait_for_setsid(JobOptions& job) {
-  const std::size_t at = base_name(job.program) == "busybox" ? 1 : 0;
-  if (job.argv.size() < at + 2 || base_name(job.argv[at]) != "setsid" || job.argv[at + 1].starts_with('-'))
+void wait_for_setsid(CommandOptions& command) {
+  const std::size_t at = base_name(command.program) == "busybox" ? 1 : 0;
+  if (command.argv.size() < at + 2 || base_name(command.argv[at]) != "setsid" ||
+      command.argv[at + 1].starts_with('-'))
     return;
-  job.tree = true;
+  command.tree = true;
   struct stat info {};
   // A link is probably busybox, whose setsid has no -w.
-  if (at == 0 && lstat(job.program.c_str(), &info) == 0 && S_ISREG(info.st_mode))
-    job.argv.insert(job.argv.begin() + 1, "-w");
+  if (at == 0 && lstat(command.program.c_str(), &info) == 0 && S_ISREG(info.st_mode))
+    command.argv.insert(command.argv.begin() + 1, "-w");
 }
 
 ProcessInfo describe_holder_of(const Plan& plan, const Settings& settings) {
   // A call of `klock each` takes its lock even without a program, and the word in its place may be a secret.
-  ProcessInfo who = describe_self(plan.missing ? "klock" : std::string(base_name(plan.job.argv[0])),
+  ProcessInfo who = describe_self(plan.missing ? "klock" : std::string(base_name(plan.command.argv[0])),
                                   settings.message.value);
-  if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
+  if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.command.argv);
   return who;
 }
 
@@ -150,7 +151,7 @@ void replan_claim(Plan& plan, const RunRequest& request, const Settings& setting
   claim.lock = *make_lock_name(settings.prefix.value, request.name, {});
   claim.token = std::move(token);
   claim.once = make_once(*request.once, false, settings);
-  plan.job.argv = command_of(request);
+  plan.command.argv = command_of(request);
   const ProcessInfo who = describe_holder_of(plan, settings);
   claim.who.program = who.program;
   claim.who.command = who.command;
@@ -162,16 +163,16 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   KLOCK_TRY(claims, make_claims(request, context));
   KLOCK_CHECK(check_latest(request, context));
   KLOCK_TRY(pool, Pool::make(request, settings));
-  KLOCK_TRY(job, make_job_options(request, settings));
+  KLOCK_TRY(command, make_command_options(request, settings));
   for (const Claim& claim : claims) {
     KLOCK_CHECK(context.store->accepts(claim));
     await_deferred_release(context, pool ? std::span(pool->items()) : std::span(&claim.lock, 1));
   }
   plan.claims = std::move(claims);
   plan.pool = std::move(pool);
-  plan.job = std::move(job);
-  plan.missing = find(plan.job.argv, plan.job.program);
-  if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
+  plan.command = std::move(command);
+  plan.missing = find(plan.command.argv, plan.command.program);
+  if (!plan.missing) plan.missing = find(plan.command.check, plan.command.check_program);
   const ProcessInfo who = describe_holder_of(plan, settings);
   // The statistics count a run once in each group, so only the run's first lock of a group has a result.
   std::set<std::string> groups;
@@ -181,7 +182,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   }
   if (!request.item) KLOCK_CHECK(plan_record(request, settings, plan));
   plan.claims.front().who.replaceable = request.replace;
-  wait_for_setsid(plan.job);
+  wait_for_setsid(plan.command);
   return plan;
 }
 

@@ -2,13 +2,13 @@
 // Works out what a run is going to do (its claims and its job), before any lock is touched.
 #pragma once
 
-#include "app/acquire/pool.hpp"
 #include "app/context.hpp"
+#include "app/locking/pool.hpp"
 #include "app/requests.hpp"
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
 #include "proc/process_facts.hpp"
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 
 #include <functional>
 #include <optional>
@@ -26,8 +26,8 @@ struct Plan {
 
   std::vector<Claim> claims;         // the claim for NAME, then those of --also
   std::unique_ptr<Pool> pool;        // with --one-of. Once an item is held, the first claim is for that item
-  JobOptions job;                    // plan_run() adds the signal state and the guard's callbacks
-  int output_fd = -1;                // for Job::start()
+  CommandOptions command;            // plan_run() adds the signal state and the guard's callbacks
+  int output_fd = -1;                // for GuardedCommand::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run.hpp"
 
-#include "app/acquire/release_rounds.hpp"
+#include "app/locking/release_rounds.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
@@ -67,7 +67,7 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
                        const std::function<Status(Run&)>& steps, bool is_display_only) {
   Run run{request, context.settings, signals, FallbackPolicy(context, is_display_only)};
   const Status ended = steps(run);
-  run.job.reset();
+  run.command.reset();
   if (!ended) run.outcome.failed(ended.error(), run.context().fail(run.failed_name(), ended.error()));
   if (run.fallback.fallback() != Fallback::none)
     run.outcome.report.degraded = run.fallback.is_locked() ? "local" : "run";
@@ -84,14 +84,14 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
     record_failed_start(run);
     return false;
   }
-  JobOptions& job = run.plan.job;
+  CommandOptions& command = run.plan.command;
   run.plan.output_fd = run.output.fd();
-  job.original_mask = run.signals.original_mask();
-  job.ignore_chld = run.signals.chld_was_ignored();
-  job.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
-  job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
-  job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
-  job.on_missed = [&run] {
+  command.original_mask = run.signals.original_mask();
+  command.ignore_chld = run.signals.chld_was_ignored();
+  command.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
+  command.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
+  command.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
+  command.on_missed = [&run] {
     if (const auto warning = warn_of_missed(run.plan, {}); run.warn(warning))
       run.guard_reason += "; " + warning->what;
   };
@@ -121,7 +121,7 @@ void report_work(Run& run, const Work& work) {
   if (work.answer)
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else
-    outcome.decide(work.end, run.settings, run.plan.job.argv[0], tell);
+    outcome.decide(work.end, run.settings, run.plan.command.argv[0], tell);
   if (work.answer && outcome.report.outcome == Outcome::skipped)
     run.context().explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =

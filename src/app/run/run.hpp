@@ -4,9 +4,9 @@
 // before has left it.
 #pragma once
 
-#include "app/acquire/fallback.hpp"
-#include "app/acquire/lock_set.hpp"
 #include "app/jobs/output_file.hpp"
+#include "app/locking/fallback.hpp"
+#include "app/locking/lock_set.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
@@ -36,8 +36,8 @@ struct Run {
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};
   bool has_joined_start = false;  // the run has joined a hold, and records its start and its end itself
-  std::unique_ptr<Job> job = {};
-  std::unique_ptr<Job> earlier_job = {};  // for Job::prepare()
+  std::unique_ptr<GuardedCommand> command = {};
+  std::unique_ptr<GuardedCommand> earlier_command = {};  // for GuardedCommand::prepare()
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }
@@ -80,7 +80,7 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options = {});
 
 // What happened under the locks.
 struct Work {
-  JobOutcome end;
+  CommandOutcome end;
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
   // An ending signal has come during the work, or a signal has ended the release.
   bool is_signalled = end.asked_to_end != 0 || end.passed_on != 0;
@@ -97,7 +97,7 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
 // Calls `task` while no command runs, and renews the lease of NAME for as long as `task` blocks. A loss or a
 // stop request ends the renewals, and is added to `end`. Without a thread, `task` runs without renewals.
-void renew_during(Run& run, JobOutcome& end, const std::function<void()>& task);
+void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task);
 
 // Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
 // permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that waits for its locks.
-#include "app/acquire/newest_wins.hpp"
-#include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/jobs/job_writer.hpp"
+#include "app/locking/newest_wins.hpp"
+#include "app/locking/overdue.hpp"
 #include "app/run/pause_check.hpp"
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -100,7 +100,7 @@ class LockWait {
   // Discards the LockSet of an earlier attempt. Ends that attempt's guard too, because the guard may have
   // been forked with another store, or other claims.
   void drop_locks() {
-    run_.job.reset();
+    run_.command.reset();
     run_.locks.reset();
   }
 
@@ -116,12 +116,12 @@ class LockWait {
         run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, run_.context().deadline(), interrupt_);
-    auto job = Job::prepare(run_.plan.job, std::move(run_.earlier_job));
-    if (!job) {
+    auto command = GuardedCommand::prepare(run_.plan.command, std::move(run_.earlier_command));
+    if (!command) {
       locks.cancel(run_.context().deadline());  // the store may have granted the first lock
-      return Unexpected(std::move(job).error());
+      return Unexpected(std::move(command).error());
     }
-    run_.job = *std::move(job);
+    run_.command = *std::move(command);
     // Create the renewal thread while the store answers, so that it does not delay the start after the grant.
     // Supervisor::prepare() reports a failure.
     if (store.capabilities().leases) locks.first().thread->reserve();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run_outcome.hpp"
 
-#include "app/acquire/lease_advice.hpp"
-#include "app/acquire/newest_wins.hpp"
+#include "app/locking/lease_advice.hpp"
+#include "app/locking/newest_wins.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/values/duration.hpp"
 #include "output/escape.hpp"
@@ -35,7 +35,7 @@ Outcome outcome_of(ErrorKind kind) {
 
 }  // namespace
 
-std::string describe_end(const JobOutcome& end) {
+std::string describe_end(const CommandOutcome& end) {
   if (end.stop_request && end.stop_request->released) return "klock release";
   if (!end.lost.empty()) return end.lost;
   if (end.exec_error)
@@ -47,7 +47,7 @@ std::string describe_end(const JobOutcome& end) {
   return "exit " + std::to_string(WEXITSTATUS(status));
 }
 
-RunResult result_of(const JobOutcome& end) {
+RunResult result_of(const CommandOutcome& end) {
   if (!end.wait_status) return RunResult::none;
   const bool undisturbed =
       end.stopped == StopCause::none && end.lost.empty() && (!end.stop_request || end.stop_request->released);
@@ -90,7 +90,7 @@ void RunOutcome::command_ended(int wait_status) {
 // If a forced release, a lost lease, --max-hold or the guard's death overrides the command's own status,
 // settles the outcome, prints a message, and returns true. `forced` says that a stop request counts as the
 // cause of the end.
-bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings& settings,
+bool RunOutcome::decide_loss(const CommandOutcome& end, bool forced, const Settings& settings,
                              const std::string& who, const Teller& tell) {
   const auto settle_as = [&](Outcome outcome, int status, const std::string& reason, const std::string& what,
                              const std::string& hint) {
@@ -147,7 +147,7 @@ void RunOutcome::cannot_run(const std::string& program, int error, const std::st
           hint, tell);
 }
 
-void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const std::string& program,
+void RunOutcome::decide(const CommandOutcome& end, const Settings& settings, const std::string& program,
                         const Teller& tell) {
   if (end.exec_error) {
     std::string hint = failed_exec_hint(program, *end.exec_error);
@@ -166,7 +166,7 @@ void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const s
   decide_loss(end, forced, settings, "the command", tell);
 }
 
-void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settings& settings,
+void RunOutcome::decide_check(const CommandOutcome& end, Answer answer, const Settings& settings,
                               const Teller& tell) {
   const std::string check = "the check of --unless";
   const std::string hint =
@@ -184,7 +184,7 @@ void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settin
   not_run(check + " can't be run, status " + std::to_string(code), code, hint, tell);
 }
 
-Answer answer_of(const JobOutcome& check) {
+Answer answer_of(const CommandOutcome& check) {
   const bool undisturbed = check.stopped == StopCause::none && check.lost.empty() && !check.stop_request &&
                            check.asked_to_end == 0;
   if (!undisturbed || !check.wait_status || !WIFEXITED(*check.wait_status)) return Answer::none;

@@ -18,13 +18,13 @@ enum class Answer {
   none           // the check could not be run, or a signal, stop or loss disturbed it: run nothing
 };
 
-Answer answer_of(const JobOutcome& check);
+Answer answer_of(const CommandOutcome& check);
 
 // What ended the command, for the log: "exit 3", "signal TERM", "max-hold", why the lease was lost, ...
-std::string describe_end(const JobOutcome& end);
+std::string describe_end(const CommandOutcome& end);
 
 // What the statistics count for a command that ended like this.
-RunResult result_of(const JobOutcome& end);
+RunResult result_of(const CommandOutcome& end);
 
 // The result of a run: the report, the exit status, and the signal that klock should die of (0: none). The
 // command's own status is used only if the command ran under the lock the whole time.
@@ -47,12 +47,12 @@ struct RunOutcome {
 
   // Decides the outcome once the command has ended. Prints a message if the command could not be started, the
   // hold was lost or forced, --max-hold ran out, or the guard died.
-  void decide(const JobOutcome& end, const Settings& settings, const std::string& program,
+  void decide(const CommandOutcome& end, const Settings& settings, const std::string& program,
               const Teller& tell);
 
   // Like decide(), for a run whose command was not started because the check of --unless answered
   // work_is_done or none.
-  void decide_check(const JobOutcome& end, Answer answer, const Settings& settings, const Teller& tell);
+  void decide_check(const CommandOutcome& end, Answer answer, const Settings& settings, const Teller& tell);
 
   RunReport report;
   int die_of = 0;
@@ -60,7 +60,7 @@ struct RunOutcome {
  private:
   void command_ended(int wait_status);
   void not_run(const std::string& why, int status, const std::string& hint, const Teller& tell);
-  bool decide_loss(const JobOutcome& end, bool forced, const Settings& settings, const std::string& who,
+  bool decide_loss(const CommandOutcome& end, bool forced, const Settings& settings, const std::string& who,
                    const Teller& tell);
 
   bool lost_at_release_ = false;

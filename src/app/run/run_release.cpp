@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that releases its locks.
-#include "app/acquire/late_marker.hpp"
-#include "app/acquire/lease_advice.hpp"
-#include "app/acquire/newest_wins.hpp"
-#include "app/acquire/release_rounds.hpp"
-#include "app/acquire/repeated_release.hpp"
 #include "app/jobs/job_writer.hpp"
+#include "app/locking/late_marker.hpp"
+#include "app/locking/lease_advice.hpp"
+#include "app/locking/newest_wins.hpp"
+#include "app/locking/release_rounds.hpp"
+#include "app/locking/repeated_release.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -21,9 +21,9 @@ constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
 // Until when a success is recorded without its hold; a past time if it is not. A run that was asked to end
 // does not stay for that.
-Instant limit_for_late_marker(const Run& run, const JobOutcome& job) {
+Instant limit_for_late_marker(const Run& run, const CommandOutcome& outcome) {
   const Instant now = BootClock::now();
-  if (run.settings.if_unavailable.value != IfUnavailable::wait || job.asked_to_end != 0 ||
+  if (run.settings.if_unavailable.value != IfUnavailable::wait || outcome.asked_to_end != 0 ||
       !run.context().store->capabilities().leases || now >= run.locks->deadline())
     return {};
   return run.settings.wait.value ? now + *run.settings.wait.value : k_never;
@@ -32,11 +32,11 @@ Instant limit_for_late_marker(const Run& run, const JobOutcome& job) {
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  Release(Run& run, const JobOutcome& job, Instant limit)
+  Release(Run& run, const CommandOutcome& outcome, Instant limit)
       : context_(run.context()),
         signals_(run.signals),
         claims_(run.plan.claims),
-        marker_limit_(limit_for_late_marker(run, job)),
+        marker_limit_(limit_for_late_marker(run, outcome)),
         limit_(limit) {}
 
   enum class End {
@@ -48,7 +48,7 @@ class Release {
 
   // Releases `lock`, and adds a stop request that it finds to `job`. Reports an unconfirmed release. Returns
   // nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
-  std::optional<End> release(HeldLock& lock, const HoldEnd& how, JobOutcome& job, Instant until);
+  std::optional<End> release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome, Instant until);
 
   // Writes the marker of --once, if the release has failed at that and --if-unavailable lets us wait.
   // Returns whether it has written the marker.
@@ -83,7 +83,7 @@ class Release {
   bool given_up_ = false;                            // a signal came: no lock gets another round
 };
 
-std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how, JobOutcome& job,
+std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome,
                                              Instant until) {
   const bool complete = how.write_marker;
   const auto ends = [&](End end, const char* what) {
@@ -116,8 +116,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
     note_marker(complete, *released);
-    tell_remarks(lock, *released, complete ? job.asked_to_end : 0);
-    if (released->stop) job.record_stop_request(lock.name, *released->stop);
+    tell_remarks(lock, *released, complete ? outcome.asked_to_end : 0);
+    if (released->stop) outcome.record_stop_request(lock.name, *released->stop);
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
@@ -192,17 +192,17 @@ bool Release::gives_up() {
 
 // Takes back the result of a run that a newer one has replaced, as that is no failure of its job. A short run
 // may not have heard of its replacement yet, and the release would be too late to tell, so we ask first.
-void excuse_if_replaced(LockSet& locks, JobOutcome& job, Interrupt interrupt) {
+void excuse_if_replaced(LockSet& locks, CommandOutcome& outcome, Interrupt interrupt) {
   HeldLock& lock = locks.first();
-  if (!job.stop_request && !lock.lost) {
+  if (!outcome.stop_request && !lock.lost) {
     const Instant now = BootClock::now();
     const auto state =
         lock.hold->confirm(now + std::min(k_confirm_time, (locks.deadline() - now) / 2), interrupt);
     if (const auto* held = state ? std::get_if<Renewed>(&*state) : nullptr; held && held->stop)
-      job.record_stop_request(lock.name, *held->stop);
+      outcome.record_stop_request(lock.name, *held->stop);
   }
-  const bool failed_by_itself = job.stopped == StopCause::none && job.wait_status != 0;
-  if (job.stop_request && is_replacement(*job.stop_request) && !failed_by_itself)
+  const bool failed_by_itself = outcome.stopped == StopCause::none && outcome.wait_status != 0;
+  if (outcome.stop_request && is_replacement(*outcome.stop_request) && !failed_by_itself)
     static_cast<void>(locks.set_command_started(false));
 }
 
@@ -225,37 +225,38 @@ void record_late_success(Run& run, Instant ended) {
 void release_locks(Run& run, Work& work) {
   if (!run.fallback.is_locked()) return;
   LockSet& locks = *run.locks;
-  JobOutcome& job = work.end;
-  if (run.request.replace) excuse_if_replaced(locks, job, Interrupt{run.signals.fd()});
+  CommandOutcome& outcome = work.end;
+  if (run.request.replace) excuse_if_replaced(locks, outcome, Interrupt{run.signals.fd()});
   // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
   const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
-  const bool completed = work.may_mark && !work.answer && job.wait_status == 0 &&
-                         job.stopped == StopCause::none && job.lost.empty();
-  const std::string reason = work.answer == Answer::work_is_done
-                                 ? k_unless_reason
-                                 : describe_end(job) + (job.survivor.empty() ? "" : "; " + job.survivor);
+  const bool completed = work.may_mark && !work.answer && outcome.wait_status == 0 &&
+                         outcome.stopped == StopCause::none && outcome.lost.empty();
+  const std::string reason =
+      work.answer == Answer::work_is_done
+          ? k_unless_reason
+          : describe_end(outcome) + (outcome.survivor.empty() ? "" : "; " + outcome.survivor);
   // NAME is released last, because its marker of --once must not be written if another lock turns out to be
   // lost.
   std::vector<HeldLock*> order{&locks.first()};
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
   const Instant ended = BootClock::now();
-  Release release(run, job, limit);
+  Release release(run, outcome, limit);
   bool any_lost = false;
   bool all_free = true;
   release_in_rounds(order.size(), std::min(limit, locks.deadline()), [&](std::size_t index, Instant until) {
     HeldLock& lock = *order[index];
     const HoldEnd how{.kind = EventKind::released,
                       .reason = reason,
-                      .succeeded = !any_lost && result_of(job) == RunResult::succeeded,
+                      .succeeded = !any_lost && result_of(outcome) == RunResult::succeeded,
                       .write_marker = !any_lost && completed && run.request.once && locks.is_first(lock)};
-    const auto end = release.release(lock, how, job, until);
+    const auto end = release.release(lock, how, outcome, until);
     if (!end) return false;
     all_free &= end == Release::End::free;
     any_lost |= end == Release::End::not_ours;
     return true;
   });
-  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(job) == RunResult::succeeded &&
+  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(outcome) == RunResult::succeeded &&
       !run.request.item)
     record_late_success(run, ended);
   work.is_marked = release.has_marked();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that starts the command and waits for its end.
-#include "app/acquire/lease_advice.hpp"
+#include "app/locking/lease_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/inherited_fence.hpp"
 #include "app/nesting/joined_slots.hpp"
@@ -30,11 +30,11 @@ void report_acquisition(Run& run) {
 // Starts the next program of the job: the check of --unless, or the command itself.
 Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   LockSet& locks = *run.locks;
-  auto supervisor = std::make_unique<Supervisor>(*run.job, locks, run.signals, run.context());
+  auto supervisor = std::make_unique<Supervisor>(*run.command, locks, run.signals, run.context());
   KLOCK_CHECK(supervisor->prepare());
   std::vector<std::string> environment;
   if (run.request.item) {
-    supervisor->treat_as_item(run.plan.job.stop_signal);
+    supervisor->treat_as_item(run.plan.command.stop_signal);
     environment.push_back("KLOCK_ITEM=" + *run.request.item);
   }
   for (const auto& [name, value] :
@@ -44,24 +44,24 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   // A hold that we have joined may have a shorter lease than we asked for, and kill-after must fit into that
   // lease.
   if (std::ranges::any_of(locks.held(), [](const HeldLock& lock) { return lock.lease.joined; }))
-    run.job->bound_kill_after((locks.deadline() - BootClock::now()) / 3);
-  KLOCK_CHECK(run.job->start(environment, locks.deadline(), locks.descriptors(), run.plan.output_fd));
+    run.command->bound_kill_after((locks.deadline() - BootClock::now()) / 3);
+  KLOCK_CHECK(run.command->start(environment, locks.deadline(), locks.descriptors(), run.plan.output_fd));
   locks.do_deferred_work();
   return supervisor;
 }
 
-Result<JobOutcome> run_check(Run& run) {
-  const bool warned = run.warn(warn_of_program(run.plan.job.check_program, run.request.unless));
+Result<CommandOutcome> run_check(Run& run) {
+  const bool warned = run.warn(warn_of_program(run.plan.command.check_program, run.request.unless));
   KLOCK_TRY(supervisor, start_program(run));
   return supervisor->run(warned);
 }
 
-void see_to_survivors(Run& run, JobOutcome& end) {
+void see_to_survivors(Run& run, CommandOutcome& end) {
   const Instant began = run.locks->first().lease.acquired_at;
   const Instant now = BootClock::now();
   const Duration longest = (run.locks->deadline() - now) / 2;  // nobody renews the lease meanwhile
   const int signal = fatal_signal(end.wait_status.value_or(0));
-  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors)
+  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.command.spare_survivors)
     await_interrupted(signal, began, now + std::min(run.context().settings.kill_after.value, longest));
   if (end.leftover == Leftover::after_end && end.wait_status == 0)
     await_tails_of_command(run.plan, began, std::min(k_time_for_tail, longest));
@@ -76,9 +76,9 @@ void see_to_survivors(Run& run, JobOutcome& end) {
           log_incomplete_stop(*run.context().store, claim, lock.lease, *end.stop_request, warning->what);
 }
 
-Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
+Result<CommandOutcome> run_command(Run& run, bool can_lose_lock) {
   const bool warned =
-      !can_lose_lock || run.warn(warn_of_program(run.plan.job.program, run.request.shell_command));
+      !can_lose_lock || run.warn(warn_of_program(run.plan.command.program, run.request.shell_command));
   // Count the command as started before we start it: on the local store the guard cannot add the cooldown if
   // we are killed.
   const Status counted = run.locks->set_command_started(true);
@@ -111,7 +111,7 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 
 }  // namespace
 
-void renew_during(Run& run, JobOutcome& end, const std::function<void()>& task) {
+void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task) {
   HeldLock& lock = run.locks->first();
   if (lock.lease.deadline == k_never) return task();
   Renewer renewer(*lock.hold, lock.lease, run.settings.ttl.value, [](Instant) {});
@@ -143,7 +143,7 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   run.output.end();
   if (!work) {
     // Stop, wait, release: the job's destructor returns when the guard has stopped all that it has started.
-    run.job.reset();
+    run.command.reset();
     run.locks->give_up(work.error().what);
   }
   return work;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/supervisor.hpp"
 
-#include "app/acquire/lease_advice.hpp"
+#include "app/locking/lease_advice.hpp"
 #include "app/stop/unstoppable.hpp"
 #include "config/values/duration.hpp"
 #include "output/human_time.hpp"
@@ -32,13 +32,13 @@ constexpr std::size_t k_most_untold = 100;
 
 }  // namespace
 
-void JobOutcome::record_stop_request(const std::string& name, StopRequest request) {
+void CommandOutcome::record_stop_request(const std::string& name, StopRequest request) {
   if (has_stop_request_or_loss()) return;
   stop_request = std::move(request);
   lock = name;
 }
 
-std::string JobOutcome::record_loss(HeldLock& held, const Lost& loss) {
+std::string CommandOutcome::record_loss(HeldLock& held, const Lost& loss) {
   held.lost = true;
   std::string why = loss.why + (loss.now ? " (" + describe_holder(*loss.now) + ")" : "");
   if (has_stop_request_or_loss()) return why;
@@ -50,8 +50,8 @@ std::string JobOutcome::record_loss(HeldLock& held, const Lost& loss) {
   return why;
 }
 
-Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Context& context)
-    : job_(job),
+Supervisor::Supervisor(GuardedCommand& command, LockSet& locks, SignalReader& signals, const Context& context)
+    : command_(command),
       signals_(signals),
       locks_(locks.held()),
       name_(locks.first().name),
@@ -86,13 +86,13 @@ Status Supervisor::prepare() {
   return {};
 }
 
-Result<JobOutcome> Supervisor::run(bool warned) {
+Result<CommandOutcome> Supervisor::run(bool warned) {
   warned_ = warned;
   if (!may_signal_all()) next_unstoppable_check_ = BootClock::now() + unstoppable_pauses_.next();
   std::vector<pollfd> fds(5 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
-    fds[1] = {job_.event_fd(), POLLIN, 0};
+    fds[1] = {command_.event_fd(), POLLIN, 0};
     fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
     fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
     fds[4] = {untold_.empty() ? -1 : STDERR_FILENO, POLLOUT, 0};
@@ -104,7 +104,7 @@ Result<JobOutcome> Supervisor::run(bool warned) {
     if (std::any_of(fds.begin() + 5, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
       on_renewal_events();
     if (fds[1].revents != 0) {
-      KLOCK_TRY(ended, on_job_event());
+      KLOCK_TRY(ended, on_command_event());
       if (ended) return finish();
     }
     const Instant now = BootClock::now();
@@ -141,7 +141,7 @@ void Supervisor::resume_guard() {
   if (!child_signals_) child_signals_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
   const timespec at_once{};
   sigtimedwait(&child, nullptr, &at_once);
-  job_.resume_guard();
+  command_.resume_guard();
   next_resume_ = child_signals_ ? k_never : BootClock::now() + k_resume_guard;
 }
 
@@ -170,13 +170,13 @@ void Supervisor::extend(std::size_t lock, Instant deadline) {
   Instant::rep told = 0;
   do {
     told = earliest();
-    job_.extend(Instant(Duration(told)));
+    command_.extend(Instant(Duration(told)));
   } while (told != earliest());
-  job_.keep_open(hold_fds_);  // the renewal may have replaced a removed lock file
+  command_.keep_open(hold_fds_);  // the renewal may have replaced a removed lock file
 }
 
 void Supervisor::check_for_unstoppable() {
-  if (const pid_t pid = warned_ ? 0 : job_.find_unstoppable(); pid != 0) {
+  if (const pid_t pid = warned_ ? 0 : command_.find_unstoppable(); pid != 0) {
     warned_ = true;
     const Warning warning = warn_of_process(pid);
     tell_when_writable(name_, warning.what, warning.hint);
@@ -204,8 +204,8 @@ void Supervisor::tell_overlap() {
 }
 
 void Supervisor::on_suspension() {
-  // The job suspends us in turn, once the command is suspended.
-  if (job_.suspend_by_terminal()) return static_cast<void>(suspension_->take());
+  // `command_` suspends us in turn, once the command is suspended.
+  if (command_.suspend_by_terminal()) return static_cast<void>(suspension_->take());
   // SIGTSTP stays pending while we print the warning, so that an early SIGCONT still cancels the suspension.
   tell_suspension();
   obey_pending(SIGTSTP);
@@ -213,7 +213,7 @@ void Supervisor::on_suspension() {
 
 void Supervisor::tell_suspension() const {
   const Instant now = BootClock::now();
-  const Instant until = job_.safe_until();
+  const Instant until = command_.safe_until();
   if (until == k_never || until <= now || !end_.lost.empty()) return;
   // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
   if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
@@ -229,9 +229,9 @@ void Supervisor::on_signals() {
     const int number = static_cast<int>(signal->ssi_signo);
     if (end_.asked_to_end == 0 && asks_batch_to_end(number, item_signal_)) end_.asked_to_end = number;
     if (item_signal_ != 0 && number == k_stop_runs_signal)
-      job_.stop(StopCause::forced);
+      command_.stop(StopCause::forced);
     else
-      job_.forward(*signal);
+      command_.forward(*signal);
   }
 }
 
@@ -244,14 +244,14 @@ void Supervisor::on_renewal_events() {
 void Supervisor::on(HeldLock& lock, const Lost& lost) {
   const bool is_stopping = end_.stop_request && end_.lost.empty();
   const std::string why = end_.record_loss(lock, lost);
-  if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
+  if (is_stopping || settings_.on_lost.value == OnLost::stop) return command_.stop(StopCause::lost);
   tell_when_writable(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)",
                      {});
 }
 
 void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
   end_.record_stop_request(lock.name, asked.request);
-  job_.stop(StopCause::forced);
+  command_.stop(StopCause::forced);
 }
 
 void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
@@ -260,7 +260,7 @@ void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
   std::string hint = "trying again";
   if (settings_.on_lost.value == OnLost::stop)
     hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
-                   : describe_countdown("the command is stopped", job_.safe_until());
+                   : describe_countdown("the command is stopped", command_.safe_until());
   tell_when_writable(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
 }
 
@@ -272,11 +272,11 @@ void Supervisor::on(HeldLock& lock, const Reclaimed&) {
   tell_when_writable(lock.name, k_reclaimed_text, {});
 }
 
-// Handles the job's pending events. Returns true if the command has ended, or could not be started.
-Result<bool> Supervisor::on_job_event() {
+// Handles the command's pending events. Returns true if the command has ended, or could not be started.
+Result<bool> Supervisor::on_command_event() {
   for (;;) {
-    KLOCK_TRY(event, job_.next_event([this](const SignalDenied& refusal) { on_refusal(refusal); },
-                                     [this] { tell_suspension(); }));
+    KLOCK_TRY(event, command_.next_event([this](const SignalDenied& refusal) { on_refusal(refusal); },
+                                         [this] { tell_suspension(); }));
     if (!event) return false;
     if (const auto* failed = std::get_if<CommandNotStarted>(&*event)) {
       end_.exec_error = failed->error;
@@ -293,9 +293,9 @@ Result<bool> Supervisor::on_job_event() {
   }
 }
 
-JobOutcome Supervisor::finish() {
+CommandOutcome Supervisor::finish() {
   // These writes may block, and the lease has to last meanwhile for a process that still has a locked file.
-  if (job_.is_guard_staying()) flush_messages(true);
+  if (command_.is_guard_staying()) flush_messages(true);
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
   // Check the lock files now, so that the user hears of a removed one: the release would restore it silently.

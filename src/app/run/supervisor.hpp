@@ -2,10 +2,10 @@
 // The event loop of the klock process while the command runs under the locks.
 #pragma once
 
-#include "app/acquire/lock_set.hpp"
 #include "app/context.hpp"
+#include "app/locking/lock_set.hpp"
 #include "lease/renewer.hpp"
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/suspension.hpp"
 #include "util/backoff.hpp"
@@ -22,7 +22,7 @@
 namespace klock {
 
 // How the time under the locks ended.
-struct JobOutcome {
+struct CommandOutcome {
   bool has_stop_request_or_loss() const { return stop_request || !lost.empty(); }
   // Records a stop request for the lock `name`, unless a stop request or a loss has been recorded already.
   void record_stop_request(const std::string& name, StopRequest request);
@@ -55,20 +55,20 @@ inline constexpr Duration k_settled = std::chrono::seconds(1);
 // locks' leases are up to date.
 class Supervisor {
  public:
-  Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Context& context);
+  Supervisor(GuardedCommand& command, LockSet& locks, SignalReader& signals, const Context& context);
 
   // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
 
   // For an item of `klock each`. k_stop_runs_signal then stops the command, instead of being passed on. If
-  // `stop_signal` is passed on, it counts for JobOutcome::asked_to_end.
+  // `stop_signal` is passed on, it counts for CommandOutcome::asked_to_end.
   void treat_as_item(int stop_signal) { item_signal_ = stop_signal; }
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
-  // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned` says
-  // that the user has been warned already that the command cannot be stopped; otherwise run() checks for
+  // started with GuardedCommand::start(). Errors: system; its destructor then stops the command. `warned`
+  // says that the user has been warned already that the command cannot be stopped; otherwise run() checks for
   // unstoppable processes from time to time.
-  Result<JobOutcome> run(bool warned);
+  Result<CommandOutcome> run(bool warned);
 
  private:
   Instant next_due() const;
@@ -91,10 +91,10 @@ class Supervisor {
   void on(HeldLock& lock, const Trouble& trouble);
   void on(HeldLock& lock, const Recovered&);
   void on(HeldLock& lock, const Reclaimed&);
-  Result<bool> on_job_event();
-  JobOutcome finish();
+  Result<bool> on_command_event();
+  CommandOutcome finish();
 
-  Job& job_;
+  GuardedCommand& command_;
   SignalReader& signals_;
   std::vector<HeldLock>& locks_;
   const std::string& name_;
@@ -114,7 +114,7 @@ class Supervisor {
   int item_signal_ = 0;  // 0: the command is no item
   bool warned_ = false;
   bool may_tell_overlap_ = true;
-  JobOutcome end_;
+  CommandOutcome end_;
 };
 
 }  // namespace klock

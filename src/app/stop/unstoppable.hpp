@@ -4,7 +4,7 @@
 
 #include "lease/renewer.hpp"
 #include "proc/process_facts.hpp"
-#include "supervise/job.hpp"
+#include "supervise/guarded_command.hpp"
 
 #include <memory>
 #include <optional>

@@ -3,7 +3,7 @@
 // newline.
 #pragma once
 
-#include "lease/jobs/batch_status.hpp"
+#include "jobs/batch_status.hpp"
 
 namespace klock {
 

@@ -2,7 +2,7 @@
 // The output of `klock jobs`. Each text ends in a newline, unless it is empty, and is safe for a terminal.
 #pragma once
 
-#include "lease/jobs/job_status.hpp"
+#include "jobs/job_status.hpp"
 
 namespace klock {
 

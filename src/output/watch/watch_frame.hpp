@@ -2,7 +2,7 @@
 // Lays out the table of `klock watch` as lines of text that fit the screen.
 #pragma once
 
-#include "lease/jobs/batch_status.hpp"
+#include "jobs/batch_status.hpp"
 #include "lease/lock_state.hpp"
 #include "output/watch/watch_controls.hpp"
 

@@ -2,7 +2,7 @@
 #include "store/local/local_store.hpp"
 
 #include "holder/identity.hpp"
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "lease/name.hpp"
 #include "proc/process_facts.hpp"
 #include "store/local/admin/directory_doctor.hpp"

@@ -2,7 +2,7 @@
 #include "store/postgres/postgres_store.hpp"
 
 #include "config/url/postgres_url.hpp"
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/postgres/doctor/doctor.hpp"
 #include "store/postgres/postgres_acquisition.hpp"
 #include "store/postgres/sql/history.hpp"

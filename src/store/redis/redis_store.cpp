@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/redis_store.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "lease/name.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"

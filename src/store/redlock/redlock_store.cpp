@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/redlock_store.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/redis_store.hpp"
 #include "store/redis/wire/connection.hpp"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/acquire/lock_set.hpp"
+#include "app/locking/lock_set.hpp"
 
 #include "support/contender.hpp"
 #include "support/fake_store.hpp"

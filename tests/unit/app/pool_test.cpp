@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/acquire/pool.hpp"
+#include "app/locking/pool.hpp"
 
 #include "support/fake_store.hpp"
 

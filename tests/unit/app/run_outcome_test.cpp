@@ -20,7 +20,7 @@ constexpr int killed_by(int signal) {
 
 class RunOutcomeTest : public testing::Test {
  protected:
-  RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
+  RunOutcome decide(const CommandOutcome& end, bool lost_at_release = false) {
     RunOutcome verdict("demo");
     verdict.acquired(5);
     if (lost_at_release) verdict.found_lost_at_release();
@@ -28,8 +28,8 @@ class RunOutcomeTest : public testing::Test {
     return verdict;
   }
 
-  static JobOutcome end_with(int wait_status, StopCause cause = StopCause::none) {
-    JobOutcome end;
+  static CommandOutcome end_with(int wait_status, StopCause cause = StopCause::none) {
+    CommandOutcome end;
     end.wait_status = wait_status;
     end.stopped = cause;
     return end;
@@ -45,7 +45,7 @@ TEST_F(RunOutcomeTest, PassesEveryExitStatusOnSilently) {
 }
 
 TEST_F(RunOutcomeTest, WhatWasNotStartedWasNotStoppedEither) {
-  JobOutcome end;
+  CommandOutcome end;
   end.stopped = StopCause::deadline;
   end.lost = "klock was suspended";
   const RunOutcome verdict = decide(end);
@@ -58,7 +58,7 @@ TEST_F(RunOutcomeTest, WhatWasNotStartedWasNotStoppedEither) {
 }
 
 TEST_F(RunOutcomeTest, AStopRequestCountsThoughItStoppedNothingButAReleaseDoesNot) {
-  JobOutcome end = end_with(exited(3));
+  CommandOutcome end = end_with(exited(3));
   end.stop_request = StopRequest{"root@a", "why"};
   EXPECT_EQ(decide(end).report.outcome, Outcome::forced);
   end.stop_request->released = true;
@@ -67,7 +67,7 @@ TEST_F(RunOutcomeTest, AStopRequestCountsThoughItStoppedNothingButAReleaseDoesNo
 
 class CheckOutcomeTest : public RunOutcomeTest {
  protected:
-  RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
+  RunOutcome decide(const CommandOutcome& end, bool lost_at_release = false) {
     RunOutcome verdict("demo");
     verdict.acquired(5);
     if (lost_at_release) verdict.found_lost_at_release();
@@ -91,7 +91,7 @@ TEST_F(CheckOutcomeTest, WhatCannotBeRunGivesNoAnswer) {
     EXPECT_EQ(decide(end_with(exited(status))).report.exit_status, status);
     EXPECT_NE(told, "");
   }
-  JobOutcome missing;
+  CommandOutcome missing;
   missing.exec_error = ENOENT;
   const RunOutcome unfound = decide(missing, true);
   EXPECT_EQ(unfound.report.exit_status, 127);
@@ -104,7 +104,7 @@ TEST_F(CheckOutcomeTest, WhatCannotBeRunGivesNoAnswer) {
 
 TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
   for (const int wait_status : {exited(0), exited(1), killed_by(SIGTERM)}) {
-    JobOutcome end = end_with(wait_status);
+    CommandOutcome end = end_with(wait_status);
     end.asked_to_end = SIGTERM;
     const RunOutcome verdict = decide(end);
     EXPECT_EQ(verdict.report.exit_status, 128 + SIGTERM);
@@ -114,10 +114,10 @@ TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
 }
 
 TEST_F(CheckOutcomeTest, ALossOrAStopRequestWinsHoweverLateItCame) {
-  JobOutcome lost = end_with(exited(0));
+  CommandOutcome lost = end_with(exited(0));
   lost.lost = "its record is gone";
   EXPECT_EQ(decide(lost).report.outcome, Outcome::lost);
-  JobOutcome forced = end_with(exited(1));
+  CommandOutcome forced = end_with(exited(1));
   forced.stop_request = StopRequest{"root@a", "why"};
   forced.lock = "other";
   const RunOutcome verdict = decide(forced);
@@ -129,14 +129,14 @@ TEST_F(CheckOutcomeTest, ALossOrAStopRequestWinsHoweverLateItCame) {
 }
 
 TEST(AnswerOfACheck, IsClearOnlyIfItEndedUndisturbed) {
-  JobOutcome end;
+  CommandOutcome end;
   end.wait_status = exited(0);
   EXPECT_EQ(answer_of(end), Answer::work_is_done);
   for (const int status : {1, 2, 125, 128, 255}) {
     end.wait_status = exited(status);
     EXPECT_EQ(answer_of(end), Answer::not_done) << status;
   }
-  JobOutcome other = end;
+  CommandOutcome other = end;
   other.stopped = StopCause::lost;
   EXPECT_EQ(answer_of(other), Answer::none);
   other = end;
@@ -148,7 +148,7 @@ TEST(AnswerOfACheck, IsClearOnlyIfItEndedUndisturbed) {
   other = end;
   other.lost = "gone";
   EXPECT_EQ(answer_of(other), Answer::none);
-  EXPECT_EQ(answer_of(JobOutcome{}), Answer::none);
+  EXPECT_EQ(answer_of(CommandOutcome{}), Answer::none);
 }
 
 TEST_F(RunOutcomeTest, DiesOfWhatTheShellMustSee) {
@@ -164,7 +164,7 @@ TEST_F(RunOutcomeTest, DiesOfWhatTheShellMustSee) {
 }
 
 TEST_F(RunOutcomeTest, ALostLeaseWinsOverTheCommandsSuccess) {
-  JobOutcome end = end_with(exited(0), StopCause::lost);
+  CommandOutcome end = end_with(exited(0), StopCause::lost);
   end.lost = "its record is gone";
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
@@ -178,7 +178,7 @@ TEST_F(RunOutcomeTest, LostAtTheReleaseIsLostToo) {
 }
 
 TEST_F(RunOutcomeTest, AForcedReleaseNamesWhoAndWhy) {
-  JobOutcome end = end_with(killed_by(SIGTERM), StopCause::forced);
+  CommandOutcome end = end_with(killed_by(SIGTERM), StopCause::forced);
   end.stop_request = StopRequest{"root@admin", "stuck"};
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
@@ -190,13 +190,13 @@ TEST_F(RunOutcomeTest, AForcedReleaseNamesWhoAndWhy) {
 TEST_F(RunOutcomeTest, LossWinsOverMaxHold) {
   settings.max_hold.value = std::chrono::seconds(5);
   EXPECT_EQ(decide(end_with(killed_by(SIGTERM), StopCause::max_hold)).report.exit_status, k_exit_max_hold);
-  JobOutcome end = end_with(killed_by(SIGTERM), StopCause::max_hold);
+  CommandOutcome end = end_with(killed_by(SIGTERM), StopCause::max_hold);
   end.lost = "gone";
   EXPECT_EQ(decide(end).report.exit_status, k_exit_lost);
 }
 
 TEST_F(RunOutcomeTest, AProgramThatCannotRunIs126Or127) {
-  JobOutcome end;
+  CommandOutcome end;
   end.exec_error = ENOENT;
   EXPECT_EQ(decide(end).report.exit_status, k_exit_not_found);
   end.exec_error = EACCES;
@@ -207,9 +207,9 @@ TEST_F(RunOutcomeTest, AProgramThatCannotRunIs126Or127) {
 }
 
 TEST_F(RunOutcomeTest, TheLockIsCalledReleasedOnlyIfItWas) {
-  JobOutcome missing;
+  CommandOutcome missing;
   missing.exec_error = ENOENT;
-  for (const JobOutcome& end : {missing, end_with(exited(127)), end_with(killed_by(SIGKILL))})
+  for (const CommandOutcome& end : {missing, end_with(exited(127)), end_with(killed_by(SIGKILL))})
     for (const bool free : {false, true})
       for (const bool of_check : {false, true}) {
         RunOutcome verdict("demo");

@@ -3,7 +3,7 @@
 
 #include "output/statistics/statistics.hpp"
 #include "store/local/history/statistics_file.hpp"
-#include "support/driven_job.hpp"
+#include "support/driven_command.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/process_group.hpp"
 
-#include "support/driven_job.hpp"
+#include "support/driven_command.hpp"
 
 #include <gtest/gtest.h>
 

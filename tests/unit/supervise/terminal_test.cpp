@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Under a terminal, as a user or a script sees it.
-#include "support/driven_job.hpp"
+#include "support/driven_command.hpp"
 
 #include <gtest/gtest.h>
 
@@ -30,7 +30,7 @@ class TerminalSession {
     if (shell_ != 0) return;
     close_range(3, ~0U, 0);
     setenv("PS1", "$ ", 1);
-    setenv("D", KLOCK_JOB_DRIVER, 1);
+    setenv("D", KLOCK_COMMAND_DRIVER, 1);
     if (script.empty())
       execlp("bash", "bash", "--norc", "--noprofile", "--noediting", "-i", nullptr);
     else
@@ -144,7 +144,7 @@ TEST(Terminal, ATermByKillReachesTheCommandOnce) {
   pid_t driver = 0;
   ASSERT_TRUE(eventually([&] {
     for (const pid_t child : children_of(session.shell()))
-      if (name_of(child) == "job_driver") driver = child;
+      if (name_of(child) == "command_driver") driver = child;
     return driver != 0;
   }));
   kill(driver, SIGTERM);
@@ -162,7 +162,7 @@ TEST(Terminal, MainKilledInTheForegroundTakesTheCommandAlong) {
   pid_t driver = 0;
   ASSERT_TRUE(eventually([&] {
     for (const pid_t child : children_of(session.shell()))
-      if (name_of(child) == "job_driver") driver = child;
+      if (name_of(child) == "command_driver") driver = child;
     return driver != 0;
   }));
   std::vector<pid_t> members;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/history/job_file.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/small_file.hpp"

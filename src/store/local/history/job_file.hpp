@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-// The local store's records of jobs (lease/jobs/job_record.hpp), in one file beside the statistics.
+// The local store's records of jobs (jobs/job_record.hpp), in one file beside the statistics.
 #pragma once
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/local/history/state_file.hpp"
 
 namespace klock {

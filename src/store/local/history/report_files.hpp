@@ -2,7 +2,7 @@
 // The local store's reports of batches (ReportStore), one file each, beside the records of jobs.
 #pragma once
 
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 
 namespace klock {
 

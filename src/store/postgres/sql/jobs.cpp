@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/sql/jobs.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"

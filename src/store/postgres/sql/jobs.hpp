@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-// The records of jobs (lease/jobs/job_record.hpp) and the pauses, as rows of klock.marks. The column `lock`
+// The records of jobs (jobs/job_record.hpp) and the pauses, as rows of klock.marks. The column `lock`
 // of a record has a text that stored_key() never gives.
 #pragma once
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/postgres/sql/database.hpp"
 #include "store/postgres/sql/statement.hpp"
 

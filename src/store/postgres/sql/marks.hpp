@@ -4,7 +4,7 @@
 // contracts.
 #pragma once
 
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 #include "store/postgres/sql/database.hpp"
 
 namespace klock::postgres {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client/job_records.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/redis/schema/record.hpp"
 #include "store/redis/schema/scripts.hpp"
 

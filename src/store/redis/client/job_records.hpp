@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-// The hash with the records of a prefix's jobs (lease/jobs/job_record.hpp). The scripts of a lock append to
+// The hash with the records of a prefix's jobs (jobs/job_record.hpp). The scripts of a lock append to
 // it by themselves, with write_job() of scripts/base.lua.
 #pragma once
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/redis/client/client.hpp"
 
 namespace klock::redis {

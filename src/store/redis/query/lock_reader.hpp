@@ -2,7 +2,7 @@
 // Reads the state of many locks at once: their holders, waiters, markers and reports.
 #pragma once
 
-#include "lease/jobs/batch_report.hpp"
+#include "jobs/batch_report.hpp"
 #include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
 

@@ -62,7 +62,7 @@ std::string events_key(std::string_view prefix);
 // The sorted set of the groups that have statistics. A member is a stats_key(), and its score is the time of
 // the group's last use.
 std::string groups_key(std::string_view prefix);
-// The hash with the record of each job of a prefix (lease/jobs/job_record.hpp).
+// The hash with the record of each job of a prefix (jobs/job_record.hpp).
 std::string jobs_key(std::string_view prefix);
 // The hash with the statistics of one group.
 std::string stats_key(std::string_view prefix, std::string_view group);

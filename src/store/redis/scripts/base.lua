@@ -47,7 +47,7 @@ local function write_index(key, life)
   if left < life then redis.pcall('PEXPIRE', INDEX, text(life)) end
 end
 
--- Appends a line to the record of a job (lease/jobs/job_record.hpp). `job` is its name, a tab and the client's part of the line.
+-- Appends a line to the record of a job (jobs/job_record.hpp). `job` is its name, a tab and the client's part of the line.
 -- Returns what the client should tidy, or nil: the name if this record is long, and a space for all records after 50 new ones.
 -- If `insert` is given, that function puts the line into the record, and returns the new record.
 local function write_job(job, at, what, held, result, insert)

@@ -1,4 +1,4 @@
--- Changes records of jobs; see JobChange in lease/jobs/job_record.hpp.
+-- Changes records of jobs; see JobChange in jobs/job_record.hpp.
 local JOBS = KEYS[1]
 for i = 1, #Arg.changes, 3 do
   local name, before, after = unpack(Arg.changes, i, i + 2)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/session/transaction_log.hpp"
 
-#include "lease/jobs/job_record.hpp"
+#include "jobs/job_record.hpp"
 #include "store/redis/client/job_records.hpp"
 #include "store/redis/query/statistics.hpp"
 #include "store/redis/session/session_support.hpp"

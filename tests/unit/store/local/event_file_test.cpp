@@ -2,7 +2,7 @@
 #include "store/local/history/event_file.hpp"
 
 #include "lease/event_json.hpp"
-#include "support/driven_job.hpp"
+#include "support/driven_command.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: MIT
+#include "app/locking/late_marker.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// A try that is under way when the store returns sends its first packet again within half of its time. The
+// waiters' time covers that, a pause and a login.
+constexpr Duration k_marker_try = std::chrono::seconds(5);
+constexpr Duration k_marker_pause = Milliseconds(500);
+constexpr Duration k_time_for_marker = std::chrono::seconds(5);
+
+// The lease may be shorter than the time for the marker, and an expired hold would count as a failed run.
+void renew_until(LockStore& store, Claim claim, Instant end, Interrupt interrupt) {
+  claim.reclaim = false;  // an attached hold lacks the fence
+  const Duration interval = renewal_interval(claim.ttl);
+  const auto hold = store.attach(std::move(claim));
+  while (BootClock::now() + interval < end && sleep_until(BootClock::now() + interval, interrupt))
+    static_cast<void>(hold->renew(end, interrupt));
+}
+
+}  // namespace
+
+Status write_late_marker(LockStore& store, const Claim& claim, Instant limit, Interrupt interrupt) {
+  KLOCK_TRY(markers, store.markers());
+  for (;;) {
+    Status written = markers->add_marker(claim, std::min(limit, BootClock::now() + k_marker_try), interrupt);
+    const Instant again = BootClock::now() + k_marker_pause;
+    if (written || !is_transient(written.error().kind) || again >= limit || !sleep_until(again, interrupt))
+      return written;
+  }
+}
+
+Status await_late_marker(LockStore& store, const Claim& claim, Instant limit, Instant deadline,
+                         Interrupt interrupt) {
+  // A user who may not inspect the lock waits in any case.
+  const auto state = store.inspect(claim.lock, deadline, interrupt);
+  if (!state && is_transient(state.error().kind)) return Unexpected(state.error());
+  const bool may_be_ours = !state || std::ranges::count(state->holders, claim.token.id(), &Holder::id) > 0;
+  if (!may_be_ours && !state->holders.empty() && state->holders.front().expires_in > k_time_for_marker)
+    return {};
+  const Instant end = std::min(limit, BootClock::now() + k_time_for_marker);
+  // A grant that we have not claimed has no fence, and no lease to renew.
+  const auto is_our_lease = [&](const Holder& holder) {
+    return holder.id == claim.token.id() && holder.fence != 0;
+  };
+  if (state && std::ranges::any_of(state->holders, is_our_lease)) renew_until(store, claim, end, interrupt);
+  sleep_until(end, interrupt);
+  if (!may_be_ours || is_raised(interrupt)) return {};
+  // A server that was frozen has granted an attempt of ours from the outage, and a holder looks for no
+  // marker.
+  KLOCK_TRY(markers, store.markers());
+  const Instant until = BootClock::now() + k_marker_try;
+  KLOCK_TRY(marker, markers->marker(claim.lock, claim.once->key, until));
+  if (marker)
+    KLOCK_CHECK(
+        store.attach(claim)->release({EventKind::gave_up, "the work was done meanwhile"}, until, interrupt));
+  return {};
+}
+
+}  // namespace klock

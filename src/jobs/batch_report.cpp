@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: MIT
+#include "jobs/batch_report.hpp"
+
+#include "jobs/job_record.hpp"
+#include "lease/stored_json.hpp"
+#include "util/text/json_text.hpp"
+#include "util/text/split.hpp"
+#include "util/text/unicode.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr std::int64_t k_report_format = 1;
+constexpr Milliseconds k_running_report_life = std::chrono::hours(1);
+// With its escapes, such a text still fits into what StoredJson reads.
+constexpr std::size_t k_longest_failure_text = 1360;
+constexpr std::size_t k_longest_report_name = 255;
+
+std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
+  JsonText json;
+  json.add("report", k_report_format);
+  json.add("id", report.id);
+  json.add("user", report.user, k_longest_report_name);
+  json.add("host", report.host, k_longest_report_name);
+  json.add("round", report.round);
+  json.add("start_ms", report.start_ms + offset_ms);
+  json.add("time_ms", report.time_ms + offset_ms);
+  json.add_unsigned("items", report.items);
+  json.add_unsigned("done", report.done);
+  json.add_unsigned("done_here", report.done_here);
+  json.add_unsigned("failed_here", report.failed_here);
+  json.add_unsigned("failed", report.failed);
+  json.add_unsigned("listed", report.failures.size());
+  json.add_flag("only_left", report.only_left);
+  if (report.estimate) {
+    json.add("end_ms", report.estimate->end_ms + offset_ms);
+    json.add("until_ms", report.estimate->until_ms + offset_ms);
+  }
+  return in_ascii(json.take()) + '\n';
+}
+
+std::int64_t report_time(const StoredJson& json, const char* member) {
+  return std::min(json.number(member), k_latest_job_time);
+}
+
+}  // namespace
+
+std::vector<MarkerName> as_markers(const std::vector<ReportName>& names) {
+  std::vector<MarkerName> markers;
+  for (const ReportName& name : names) markers.push_back(name.as_marker());
+  return markers;
+}
+
+std::optional<Milliseconds> report_life(std::string_view place) {
+  if (place == k_report_with_failures || place == k_report_without_failures) return k_job_life;
+  const bool is_id =
+      place.size() == Token::k_id_size && place.find_first_not_of("0123456789abcdef") == place.npos;
+  return is_id ? std::optional(k_running_report_life) : std::nullopt;
+}
+
+std::optional<Milliseconds> Estimate::remaining_at(std::int64_t now_ms) const {
+  if (now_ms >= until_ms) return std::nullopt;
+  return std::max<Milliseconds>(Milliseconds(end_ms - now_ms), std::chrono::seconds(1));
+}
+
+// The batch's name and the round stand only once. What remains of a lock and a key is at most 252 bytes of
+// ASCII, so short enough texts always fit.
+std::string report_text(const BatchReport& report, const LockName& batch, std::int64_t offset_ms) {
+  for (std::size_t longest = k_longest_failure_text;; longest /= 2) {
+    std::string text = report_head(report, offset_ms);
+    for (const ItemFailure& failure : report.failures) {
+      JsonText json;
+      json.add("item", job_field(shortened(failure.item, longest)));
+      json.add("cause", job_field(shortened(failure.cause, longest)));
+      json.add("lock", failure.lock.substr(batch.name.size() + 1));
+      json.add("version", failure.key.substr(report.round.size()));
+      json.add("time_ms", failure.time_ms + offset_ms);
+      if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
+      text += in_ascii(json.take()) + '\n';
+    }
+    if (text.size() <= k_largest_report) return text;
+  }
+}
+
+std::optional<BatchReport> parse_report(std::string_view text, const LockName& batch) {
+  if (!text.ends_with('\n') || text.size() > k_largest_report) return std::nullopt;
+  const std::vector<std::string> lines = split_at(text, '\n');
+  if (lines.empty() || lines.size() > 1 + k_most_failures) return std::nullopt;
+  const StoredJson head(lines.front());
+  const auto count = [&](const char* member) { return static_cast<std::size_t>(head.number(member)); };
+  BatchReport report{.id = head.text("id"),
+                     .user = head.text("user"),
+                     .host = head.text("host"),
+                     .round = head.text("round"),
+                     .start_ms = report_time(head, "start_ms"),
+                     .time_ms = report_time(head, "time_ms"),
+                     .items = count("items"),
+                     .done = count("done"),
+                     .done_here = count("done_here"),
+                     .failed_here = count("failed_here"),
+                     .failed = count("failed"),
+                     .only_left = head.flag("only_left")};
+  if (head.has("end_ms")) report.estimate = {report_time(head, "end_ms"), report_time(head, "until_ms")};
+  for (std::size_t i = 1; i < lines.size(); ++i) {
+    const StoredJson line(lines[i]);
+    const std::string lock = line.text("lock");
+    if (lock.empty()) return std::nullopt;
+    report.failures.push_back({job_text(line.text("item")), job_text(line.text("cause")),
+                               batch.name + ':' + lock, report.round + line.text("version"), report.host,
+                               report_time(line, "time_ms"),
+                               shortened(job_text(line.text("output")), k_longest_output)});
+  }
+  const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
+                        !report.round.empty() && count("listed") == report.failures.size();
+  const bool adds_up = report.done + report.failed <= report.items && report.done_here <= report.done &&
+                       report.failures.size() <= report.failed;
+  return is_whole && adds_up ? std::optional(std::move(report)) : std::nullopt;
+}
+
+}  // namespace klock

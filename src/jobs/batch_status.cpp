@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+#include "jobs/batch_status.hpp"
+
+#include "jobs/job_status.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_last_reports = 2;
+
+bool is_of_failed_run(const BatchReport& report, const JobStatus& job) {
+  return job.has_failed && job.runs.front().hold == report.id;
+}
+
+// Calls with the same list count the same items, and the highest count is the freshest. Among different
+// lists, that with the most work ahead tells best how far the batch is.
+BatchCounts counts_of_running(const BatchReports& reports) {
+  std::map<std::pair<std::string_view, std::size_t>, BatchCounts> lists;
+  for (const BatchReport& report : reports.running) {
+    const BatchCounts counts{report.items, report.done,
+                             report.estimate ? report.estimate->remaining_at(reports.now_ms) : std::nullopt};
+    BatchCounts& best = lists.try_emplace({report.round, report.items}, counts).first->second;
+    if (counts.done > best.done || (counts.done == best.done && !best.remaining)) best = counts;
+  }
+  const auto undone = [](const auto& list) { return list.second.items - list.second.done; };
+  return std::ranges::max_element(lists, {}, undone)->second;
+}
+
+// A later run without a report, such as that of a killed call, must not be hidden.
+std::optional<JobRun> left_call_of(const BatchReport& report, const JobStatus& job) {
+  const bool has_later_run = !job.runs.empty() && job.runs.front().start_ms > report.time_ms;
+  if (!report.only_left || has_later_run || is_of_failed_run(report, job)) return std::nullopt;
+  return JobRun{.id = report.id,
+                .hold = report.id,
+                .key = job.lock.key,
+                .user = report.user,
+                .host = report.host,
+                .start_ms = report.start_ms,
+                .held = Milliseconds(report.time_ms - report.start_ms),
+                .result = std::to_string(report.items - report.done) + " left"};
+}
+
+}  // namespace
+
+std::vector<ReportName> report_names(const LockName& batch, const std::vector<Holder>& holders) {
+  std::vector<ReportName> names{{batch, k_report_with_failures}, {batch, k_report_without_failures}};
+  for (const Holder& holder : holders)
+    if (!holder.cooldown && !holder.foreign && report_life(holder.id)) names.push_back({batch, holder.id});
+  return names;
+}
+
+BatchReports parse_reports(const LockName& batch, const std::vector<Holder>& holders,
+                           std::span<const StoredReport> stored) {
+  BatchReports reports{.now_ms = stored.front().now_ms};
+  for (std::size_t i = 0; i < stored.size(); ++i)
+    if (auto report = parse_report(stored[i].text, batch))
+      (i < k_last_reports ? reports.last : reports.running).push_back(*std::move(report));
+  // A call stores its last report just before its release.
+  const auto is_call = [&](const Holder& holder) {
+    return holder.shares && !holder.cooldown &&
+           std::ranges::count(reports.last, holder.id, &BatchReport::id) == 0;
+  };
+  reports.is_under_way = !reports.running.empty() || std::ranges::any_of(holders, is_call);
+  return reports;
+}
+
+// Another call may succeed between the report and the release of a call that fails. The record then has the
+// failure as the last result.
+void drop_outdated(BatchReports& reports, const JobStatus& job) {
+  std::erase_if(reports.last, [&](const BatchReport& report) {
+    const bool is_recent =
+        job.first_start_ms && job.first_start_ms <= report.time_ms && job.last_success_ms < report.time_ms;
+    return !is_recent && !is_of_failed_run(report, job);
+  });
+}
+
+std::vector<ItemFailure> distinct_failures(const BatchReports& reports) {
+  std::vector<ItemFailure> failures;
+  for (const auto* some : {&reports.running, &reports.last})
+    for (const BatchReport& report : *some)
+      failures.insert(failures.end(), report.failures.rbegin(), report.failures.rend());
+  std::ranges::stable_sort(failures, std::ranges::greater(), &ItemFailure::time_ms);
+  std::set<std::pair<std::string, std::string>> seen;
+  std::vector<ItemFailure> distinct;
+  for (ItemFailure& failure : failures)
+    if (seen.emplace(failure.lock, failure.key).second) distinct.push_back(std::move(failure));
+  return distinct;
+}
+
+std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
+                                        const JobStatus& job) {
+  if (reports.running.empty() && reports.last.empty()) return std::nullopt;
+  BatchStatus batch{.is_under_way = reports.is_under_way};
+  std::size_t dropped = 0;
+  for (const BatchReport& report : reports.running) {
+    dropped = std::max(dropped, report.dropped());
+    batch.done_by_call[report.id] = report.done_here;
+  }
+  for (const BatchReport& report : reports.last) {
+    dropped = std::max(dropped, report.dropped());
+    batch.is_mended |=
+        is_of_failed_run(report, job) && report.failed_here > 0 && report.dropped() == 0 && failures.empty();
+  }
+  batch.failed = failures.size() + dropped;
+  failures.resize(std::min(failures.size(), k_most_failures));
+  batch.failures = std::move(failures);
+  if (!reports.running.empty()) {
+    batch.counts = counts_of_running(reports);
+  } else if (!reports.is_under_way) {
+    const BatchReport& newest = *std::ranges::max_element(reports.last, {}, &BatchReport::time_ms);
+    batch.counts = {newest.items, newest.done};
+    batch.left_call = left_call_of(newest, job);
+  }
+  return batch;
+}
+
+}  // namespace klock

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: MIT
+// What others see of a batch: the reports of its calls, combined. All functions are pure.
+#pragma once
+
+#include "jobs/batch_report.hpp"
+#include "jobs/job_record.hpp"
+
+#include <span>
+
+namespace klock {
+
+struct JobStatus;
+
+struct BatchReports {
+  std::vector<BatchReport> running = {};  // of the calls that hold the batch's name
+  std::vector<BatchReport> last = {};
+  bool is_under_way = false;  // a call holds the name, with or without a report
+  std::int64_t now_ms = 0;    // by the store's clock
+};
+
+struct BatchCounts {
+  std::size_t items = 0, done = 0;
+  std::optional<Milliseconds> remaining = {};
+};
+
+struct BatchStatus {
+  // nullopt while the calls under way have no report: they are new, of an older klock, or of another user.
+  std::optional<BatchCounts> counts = {};
+  std::size_t failed = 0;                  // includes the failures that are not listed
+  std::vector<ItemFailure> failures = {};  // at most k_most_failures, the newest first
+  bool is_under_way = false;
+  std::map<std::string, std::size_t> done_by_call = {};  // for each running report, by the id of its hold
+  std::optional<JobRun> left_call = {};  // the last call, if that has only left items, and so has no result
+  bool is_mended = false;  // items have failed in the job's last run, and all of them have been done since
+
+  bool has_running_report() const { return !done_by_call.empty(); }
+  bool runs_with_failure() const { return is_under_way && failed > 0; }
+};
+
+using Batches = std::map<std::string, BatchStatus>;  // by the keys of their locks
+// nullptr: `lock` is no batch.
+inline const BatchStatus* find_batch(const Batches& batches, const LockName& lock) {
+  const auto found = batches.find(lock.key);
+  return found == batches.end() ? nullptr : &found->second;
+}
+
+// The reports that may count while `holders` have the lock `batch`: the two last ones, and one for each hold.
+std::vector<ReportName> report_names(const LockName& batch, const std::vector<Holder>& holders);
+// `stored` has one element for each of report_names(). Damaged reports are left out.
+BatchReports parse_reports(const LockName& batch, const std::vector<Holder>& holders,
+                           std::span<const StoredReport> stored);
+
+// Removes the last reports that the job's success has ended, or that `jobs --forget` has missed.
+void drop_outdated(BatchReports& reports, const JobStatus& job);
+// The failures of all reports, the newest first. Of failures with the same lock and key, the newest stays.
+std::vector<ItemFailure> distinct_failures(const BatchReports& reports);
+// `failures` are those of distinct_failures() that have no mark by now. nullopt if there is no report.
+std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
+                                        const JobStatus& job);
+
+}  // namespace klock

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 // `klock acquire`: takes a lock for the calling shell, and prints the shell code that exports its token.
-#include "app/compat/legacy_keys.hpp"
 #include "app/locking/fallback.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/locking/overdue.hpp"
@@ -120,15 +119,6 @@ class ShellAcquisition {
       if (pool_) return pool_->is_overdue(context(), claim_.mode, overdue_, busy);
       return overdue_.check(context(), claim_, busy, interrupt);
     };
-    WaitProgress progress(context(), request_.name, begun);
-    const WaitObserver observer = [&](const Busy& busy) { return std::min(progress(busy), shell_.look()); };
-    return acquire_with_legacy_keys(
-        *context().store, {&claim_, 1}, policy, interrupt,
-        {[&] { return take(policy, interrupt, observer); },
-         [this](const Lease& lease, const std::string& why) { release(lease, why); }, observer});
-  }
-
-  Result<AcquireResult> take(const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer) {
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // Waiting for our own hold would never end.
@@ -139,6 +129,8 @@ class ShellAcquisition {
              });
       if (own_) return Busy{};
     }
+    WaitProgress progress(context(), request_.name, begun);
+    const WaitObserver observer = [&](const Busy& busy) { return std::min(progress(busy), shell_.look()); };
     const auto acquisition =
         pool_ ? pool_->acquire(*context().store, claim_) : context().store->acquire(claim_);
     KLOCK_TRY(result, klock::acquire(*acquisition, policy, interrupt, observer));
@@ -205,9 +197,9 @@ class ShellAcquisition {
     return context().command("release", lock_arguments(lock, request_.key));
   }
 
-  void release(const Lease& lease, const std::string& why = {}) {
+  void release(const Lease& lease) {
     const Instant limit = std::min(lease.deadline, BootClock::now() + k_local_release);
-    static_cast<void>(hold_->release({EventKind::gave_up, why}, limit, {}));
+    static_cast<void>(hold_->release({EventKind::gave_up}, limit, {}));
   }
 
   Status tell_shell(const Lease& lease) {

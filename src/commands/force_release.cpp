@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 // `klock force-release`: asks the holders of a lock to stop and waits for them, or removes their holds.
-#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
@@ -54,31 +53,19 @@ class ForcedRelease {
   }
 
  private:
-  // Chooses between the lock and its legacy lock. If both are held, chooses the legacy lock only if --id
-  // names one of its holders.
-  Result<LockState> choose_spelling() {
-    KLOCK_TRY(states, inspect_with_legacy(store_, lock_, context_.deadline(), {}));
-    const std::vector<Holder>& last = states.back().holders;
-    const auto is_named = [&](const Holder& holder) { return holder.id == request_.id; };
-    LockState& state = std::any_of(last.begin(), last.end(), is_named) ? states.back() : states.front();
-    if (states.size() > 1 && !request_.id)
-      no("an older klock holds it too, under the exact spelling that you typed",
-         "repeat this command to end that hold");
-    if (state.lock.key == lock_.legacy_key) lock_ = legacy_lock(lock_);
-    return std::move(state);
-  }
+  Result<LockState> inspect() const { return inspect_lock(store_, lock_, context_.deadline(), {}); }
 
   Result<LockState> choose_lock() {
     auto typed = lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key);
     if (!typed) return choose_item(Unexpected(std::move(typed).error()));
     lock_ = *std::move(typed);
-    KLOCK_TRY(state, choose_spelling());
+    KLOCK_TRY(state, inspect());
     if (request_.key || state.occupancy != Occupancy::free) return state;
     KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), Interrupt{}));
     if (others.empty()) return state.is_in_use() ? state : choose_item(std::move(state));
     KLOCK_TRY(other, only_one_of(context_, others));
     lock_ = std::move(other);
-    return choose_spelling();
+    return inspect();
   }
 
   // Returns `otherwise` unless the argument spells an item.
@@ -87,7 +74,7 @@ class ForcedRelease {
     if (!item) return otherwise;
     lock_ = *std::move(item);
     is_item_ = true;
-    return choose_spelling();
+    return inspect();
   }
 
   // Prints the lock's holders, and puts the holds to end into `holders_`: all, or the one with --id, except

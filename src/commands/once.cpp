@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // `klock once`: shows or clears the marker that a successful `klock run --once` has left.
-#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/locking/make_claim.hpp"
+#include "app/marks/typed_spelling.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -12,16 +12,9 @@
 namespace klock {
 namespace {
 
-Result<std::optional<Marker>> find_marker(const Context& context, const LockName& lock, const Once& work) {
-  KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(marker, markers->marker(lock, work.key, context.deadline()));
-  if (marker) return marker;
-  return legacy_marker(*context.store, lock, work, context.deadline());
-}
-
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
   allow_stale_reads(context, request.name);
-  KLOCK_TRY(marker, find_marker(context, lock, work));
+  KLOCK_TRY(marker, find_marker(*context.store, lock, work, context.deadline()));
   if (request.json) {
     KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));
   } else {
@@ -36,10 +29,7 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
-  KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(cleared, markers->clear_marker(lock, work.key, context.deadline()));
-  KLOCK_TRY(old, clear_legacy_marker(*context.store, lock, work, context.deadline()));
-  cleared = cleared || old;
+  KLOCK_TRY(cleared, clear_marker(*context.store, lock, work, context.deadline()));
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : k_exit_no;
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 // `klock status`: shows who holds the named locks, and who waits for them, and how far a batch is.
-#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
@@ -27,7 +26,8 @@ Result<std::vector<LockState>> inspect_name(const Context& context, const Status
   // Listing all locks costs more than listing one name, but less than listing many names one by one.
   const bool lists_once = request.names.size() > 8;
   KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
-  KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, context.deadline(), {}));
+  KLOCK_TRY(state, inspect_lock(*context.store, lock, context.deadline(), {}));
+  std::vector<LockState> found{std::move(state)};
   if (!request.key && found.front().occupancy == Occupancy::free) {
     const Instant deadline = context.deadline();
     KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 // `klock wait`: waits until a lock is free, without taking it.
-#include "app/compat/legacy_keys.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/nesting/self_deadlock.hpp"
@@ -75,16 +74,14 @@ class FreedomWatch {
   // a taken lock that has the same name under another key, if there is one.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
-    const auto ask = [&](Instant until) {
-      return inspect_with_legacy(*context_.store, lock_, until, interrupt);
-    };
-    KLOCK_TRY(states,
+    const auto ask = [&](Instant until) { return inspect_lock(*context_.store, lock_, until, interrupt); };
+    KLOCK_TRY(state,
               seen_at_ ? ask(policy_.request_deadline(k_least_contact_time)) : policy_.make_contact(ask));
-    if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
+    if (exact_ || state.occupancy != Occupancy::free) return state;
     KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), interrupt));
     for (LockState& other : others)
       if (other.occupancy != Occupancy::free) return std::move(other);
-    return std::move(states.front());
+    return state;
   }
 
   // Returns nullopt if the store is unreachable but may come back (`away_` has the error), or if a signal has

@@ -101,9 +101,9 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
   LockName lock{normal, key.value_or(prefix + normal)};
   if (normal != name) {
     lock.typed = name;
-    if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.legacy_key = prefix + name;
+    if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.typed_key = prefix + name;
   }
-  if (!lock.legacy_key.empty() && !check_key(lock.key)) return LockName{name, lock.legacy_key};
+  if (!lock.typed_key.empty() && !check_key(lock.key)) return LockName{name, lock.typed_key};
   const bool in_prefix = has_braces(prefix);
   KLOCK_CHECK(check_key(lock.key, key ? "--key" : in_prefix ? "the prefix" : "a lock name"));
   return lock;

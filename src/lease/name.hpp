@@ -14,9 +14,9 @@ namespace klock {
 struct LockName {
   std::string name;
   std::string key;
-  // `typed` and `legacy_key` are empty unless the user typed the name differently from its normal spelling.
+  // `typed` and `typed_key` are empty unless the user typed the name differently from its normal spelling.
   std::string typed = {};
-  std::string legacy_key = {};  // the key that klock before 0.1.0 would use; empty: no other key
+  std::string typed_key = {};  // the prefix and `typed`, under which a marker may be stored
 
   std::string file = {};  // when inspecting a lock of `klock flock`: the real path of the locked file
 

@@ -34,7 +34,7 @@ Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, con
   LockName lock = claim.lock;
   lock.file = path;
   // With an empty store, only the file's own holders appear.
-  KLOCK_TRY(file, inspect_file(*open_unlocked_store(), lock, context.deadline(), {}));
+  KLOCK_TRY(file, inspect_lock(*open_unlocked_store(), lock, context.deadline(), {}));
   const std::vector<FileLock> own = locks_of_callers_on(path);
   // With a store of this host only, the file's lock does the excluding, and the store may even fail.
   const bool is_host_only = context.store->capabilities().host_only;

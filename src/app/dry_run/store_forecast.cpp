@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "app/dry_run/store_forecast.hpp"
 
-#include "app/compat/legacy_keys.hpp"
 #include "app/dry_run/lock_forecast.hpp"
 #include "app/locking/fallback.hpp"
+#include "app/lookup/flock_state.hpp"
+#include "app/marks/typed_spelling.hpp"
 #include "holder/identity.hpp"
 
 #include <algorithm>
@@ -15,19 +16,16 @@ namespace {
 Result<std::vector<LockState>> read_planned_locks(const Context& context, DryRunReport& report) {
   std::vector<LockState> states;
   for (DryRunReport::Lock& lock : report.locks) {
-    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock.name, context.deadline(), {}));
-    lock.state = found.front().occupancy;
-    states.push_back(std::move(found.front()));
+    KLOCK_TRY(state, inspect_lock(*context.store, lock.name, context.deadline(), {}));
+    lock.state = state.occupancy;
+    states.push_back(std::move(state));
   }
   return states;
 }
 
 Result<std::optional<Marker>> read_mark(const Context& context, const Claim& claim) {
   if (!claim.once) return std::nullopt;
-  KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(mark, markers->marker(claim.lock, claim.once->key, context.deadline()));
-  if (mark) return mark;
-  return legacy_marker(*context.store, claim.lock, *claim.once, context.deadline());
+  return find_marker(*context.store, claim.lock, *claim.once, context.deadline());
 }
 
 Status check_planned_access(const Context& context, const Plan& plan) {

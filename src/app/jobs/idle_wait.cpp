@@ -54,7 +54,7 @@ Result<Activity> poll_activity(const Context& context, const std::vector<LockNam
   for (LockName job : jobs) {
     job.file = flock_path(job.name).value_or("");
     if (job.file.empty() || !activity.held.empty()) continue;
-    KLOCK_TRY(state, inspect_file(*context.store, job, context.deadline(), {}));
+    KLOCK_TRY(state, inspect_lock(*context.store, job, context.deadline(), {}));
     activity.add(job.name, std::move(state));
   }
   return activity;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/locking/fallback.hpp"
 
-#include "app/locking/late_marker.hpp"
+#include "app/marks/late_marker.hpp"
 #include "lease/event.hpp"
 #include "output/human_time.hpp"
 

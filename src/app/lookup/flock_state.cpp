@@ -201,8 +201,9 @@ Result<LockName> lock_to_inspect(const std::string& prefix, const std::string& n
   return lock;
 }
 
-Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant deadline,
+Result<LockState> inspect_lock(LockStore& store, const LockName& lock, Instant deadline,
                                Interrupt interrupt) {
+  if (lock.file.empty()) return store.inspect(lock, deadline, interrupt);
   const Instant begun = BootClock::now();
   Keepers(lock.name).settle(false);
   KLOCK_TRY(state, store.inspect(lock, deadline + (BootClock::now() - begun), interrupt));

@@ -21,9 +21,9 @@ std::optional<std::string> file_pattern_for(const std::string& pattern);
 Result<LockName> lock_to_inspect(const std::string& prefix, const std::string& name,
                                  const std::optional<std::string>& key);
 
-// Like LockStore::inspect(), for a lock with LockName::file. Adds the processes of this host that hold the
-// file, or wait for it, and that the store does not know. Reads all of /proc.
-Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant deadline, Interrupt interrupt);
+// Like LockStore::inspect(). For a lock with LockName::file it reads all of /proc, and adds the processes of
+// this host that hold the file, or wait for it, and that the store does not know.
+Result<LockState> inspect_lock(LockStore& store, const LockName& lock, Instant deadline, Interrupt interrupt);
 
 // Whether `name` is a path, and this user lacks the rights to see a lock on that file.
 bool may_hide_a_lock(const std::string& name);

@@ -46,7 +46,7 @@ Result<std::optional<LockState>> held_file_of(const Context& context, const Lock
   const auto file =
       file_lock_for(context.settings.prefix.value, flock_path(lock.as_typed()).value_or(lock.as_typed()));
   if (!file || file->key == lock.key) return std::nullopt;
-  auto state = inspect_file(*context.store, *file, deadline, interrupt);
+  auto state = inspect_lock(*context.store, *file, deadline, interrupt);
   // A refusal counts as "not held", because this user's rights may be limited to some keys.
   if (state ? state->occupancy == Occupancy::free : state.error().kind == ErrorKind::refused)
     return std::nullopt;

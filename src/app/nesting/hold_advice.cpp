@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/hold_advice.hpp"
 
-#include "app/compat/legacy_keys.hpp"
 #include "holder/holding_ancestor.hpp"
 
 #include <unistd.h>
@@ -14,10 +13,9 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
   const std::string force = "to end somebody else's hold: " +
                             context.command("force-release", lock_arguments(request.name, request.key));
   const Instant deadline = std::min(context.deadline(), BootClock::now() + std::chrono::seconds(2));
-  const auto states = inspect_with_legacy(*context.store, lock, deadline, {});
-  if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())
-    return {{}, force};
-  const std::vector<Holder>& holders = states->front().holders;
+  const auto state = context.store->inspect(lock, deadline, {});
+  if (!state || state->occupancy != Occupancy::held || state->holders.empty()) return {{}, force};
+  const std::vector<Holder>& holders = state->holders;
   std::vector<ProcessFacts> ancestors = ancestor_processes();
   ancestors.insert(ancestors.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
   // If our own shell holds the lock, do not suggest force-release, which would stop that shell.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/script_hold.hpp"
 
-#include "app/compat/legacy_keys.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/tokens.hpp"
@@ -63,19 +62,6 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
   return tokens.front();
 }
 
-// Whether one of the tokens holds the lock under its legacy key. Errors of the store are ignored here, as the
-// next request reports them.
-bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
-                       const std::vector<KnownToken>& tokens) {
-  if (claim.lock.legacy_key.empty()) return false;
-  claim.lock = legacy_lock(claim.lock);
-  const auto known = choose(context, stores, claim, tokens);
-  if (!known) return false;
-  claim.token = known->token;
-  const auto renewal = stores.of(known->fallback).attach(claim)->confirm(context.deadline(), {});
-  return renewal && std::holds_alternative<Renewed>(*renewal);
-}
-
 // Like find_tokens(), but if there is no token at all, the error says how to end the hold without one: the
 // user probably means somebody else's hold.
 Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, const Context& context,
@@ -115,7 +101,6 @@ Result<int> find_and_act(const HoldingRequest& request, const Context& context, 
   claim.who = describe_self("klock", {});
   claim.by_token = true;
   Stores stores(context);
-  if (holds_legacy_lock(context, stores, claim, tokens)) claim.lock = legacy_lock(claim.lock);
   KLOCK_TRY(known, choose(context, stores, claim, tokens));
   if (announce && known.token.value != tokens.front().token.value)
     announce(*context.store, claim.lock, known.token);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/self_deadlock.hpp"
 
-#include "app/compat/legacy_keys.hpp"
+#include "app/lookup/flock_state.hpp"
 #include "app/nesting/tokens.hpp"
 #include "flock/keeper_socket.hpp"
 #include "holder/hold_label.hpp"
@@ -120,8 +120,7 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
       const Instant deadline = BootClock::now() + k_inspection_time;
       // The queue may be long, and matters only if one of our callers is a holder.
       if (busy.ahead > k_brief_queue && is_held_by_strangers(context, claim.lock, deadline)) return false;
-      if (auto all = inspect_with_legacy(*context.store, claim.lock, deadline, interrupt_))
-        state = std::move(all->back());
+      if (auto all = inspect_lock(*context.store, claim.lock, deadline, interrupt_)) state = *std::move(all);
     }
   }
   if (can_join(context, state))
@@ -137,7 +136,6 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const LockState& s
 }
 
 bool SelfDeadlockCheck::is_held_by_strangers(const Context& context, const LockName& lock, Instant deadline) {
-  if (!lock.legacy_key.empty()) return false;
   const auto states = context.store->inspect_each({lock}, deadline, interrupt_);
   return states && !can_join(context, states->front()) && count_own(context, states->front()) == 0;
 }

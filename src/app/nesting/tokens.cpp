@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/tokens.hpp"
 
-#include "app/compat/legacy_keys.hpp"
 #include "config/read_file.hpp"
 #include "config/values/stray_character.hpp"
 
@@ -57,11 +56,9 @@ Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& t
   Claim claim;
   claim.token = token;
   claim.by_token = true;
-  for (claim.lock = lock;; claim.lock = legacy_lock(lock)) {
-    KLOCK_TRY(renewal, store.attach(claim)->confirm(deadline, interrupt));
-    if (std::holds_alternative<Renewed>(renewal)) return true;
-    if (claim.lock.legacy_key.empty()) return false;
-  }
+  claim.lock = lock;
+  KLOCK_TRY(renewal, store.attach(claim)->confirm(deadline, interrupt));
+  return std::holds_alternative<Renewed>(renewal);
 }
 
 }  // namespace klock

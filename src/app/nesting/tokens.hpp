@@ -19,8 +19,7 @@ namespace klock {
 Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& given,
                                             const std::optional<std::string>& file);
 
-// Whether `token` holds the lock, under its normal or its legacy key, or has joined its hold. Blocks for the
-// store's answer. Errors: the store's.
+// Whether `token` holds the lock, or has joined its hold. Blocks for the store's answer. Errors: the store's.
 Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& token, Instant deadline,
                           Interrupt interrupt);
 

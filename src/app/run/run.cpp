@@ -51,7 +51,7 @@ bool prepare_start(Run& run) {
 
 const std::string& Run::failed_name() const {
   if (outcome.report.acquired) return outcome.report.name;
-  return locks ? locks->last_name() : asked_name;
+  return locks ? locks->last_name() : request.name;
 }
 
 RunOutcome::Teller Run::teller(const std::string& name) const {

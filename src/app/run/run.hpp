@@ -29,9 +29,8 @@ struct Run {
   const Instant begun = BootClock::now();
   Plan plan = {};
   std::optional<LockSet> locks = {};
-  std::string asked_name = request.name;  // the lock to name in messages while `locks` is empty
-  std::uint64_t fence = 0;                // for the command; see fence_for_command()
-  Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
+  std::uint64_t fence = 0;  // for the command; see fence_for_command()
+  Fd shown_variables = {};  // lets a nested klock that has lost its environment find the hold
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that waits for its locks.
-#include "app/compat/legacy_keys.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/newest_wins.hpp"
 #include "app/locking/overdue.hpp"
+#include "app/marks/typed_spelling.hpp"
 #include "app/run/pause_check.hpp"
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -25,18 +25,8 @@ class LockWait {
     newest_.reset();
     if (run_.request.latest && run_.fallback.is_locked())
       newest_.emplace(run_.context(), run_.plan.claims.front());
-    const AcquisitionSteps steps{
-        .acquire = [&] { return take_locks(policy); },
-        .release = [this](const Lease&, const std::string& why) { run_.locks->give_up(why); },
-        .observer = [this](const Busy& busy) { return show_progress(run_.asked_name, busy); },
-        .on_wait =
-            [this](const Claim& claim) {
-              drop_locks();
-              run_.asked_name = claim.lock.as_typed();
-            }};
     for (;;) {
-      auto result =
-          acquire_with_legacy_keys(*run_.context().store, run_.plan.claims, policy, interrupt_, steps);
+      auto result = take_locks(policy);
       progress_.reset();
       if (newest_ && newest_->has_waited())
         run_.fallback.forbid("nothing is run: only the store knows whether a newer run has come");
@@ -97,17 +87,11 @@ class LockWait {
     return policy;
   }
 
-  // Discards the LockSet of an earlier attempt. Ends that attempt's guard too, because the guard may have
-  // been forked with another store, or other claims.
-  void drop_locks() {
-    run_.command.reset();
-    run_.locks.reset();
-  }
-
   // Asks for the locks, forks the guard meanwhile, and waits.
   Result<AcquireResult> take_locks(const WaitPolicy& policy) {
-    drop_locks();
-    progress_.reset();
+    // The guard of an earlier attempt may have been forked with another store, or other claims.
+    run_.command.reset();
+    run_.locks.reset();
     LockStore& store = *run_.context().store;
     pauses_.emplace(
         run_.context(), run_.plan, [this](const Claim& claim) { return start(claim); },
@@ -137,7 +121,7 @@ class LockWait {
   std::unique_ptr<Acquisition> start(const Claim& claim) {
     LockStore& store = *run_.context().store;
     if (pool_ != nullptr) return pool_->acquire(store, claim);
-    return newest_ ? newest_->acquire(claim) : store.acquire(claim);
+    return with_typed_marker(store, claim, newest_ ? newest_->acquire(claim) : store.acquire(claim));
   }
 
   Instant show_progress(const std::string& name, const Busy& busy) {

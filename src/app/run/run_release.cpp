@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that releases its locks.
 #include "app/jobs/job_writer.hpp"
-#include "app/locking/late_marker.hpp"
 #include "app/locking/lease_advice.hpp"
 #include "app/locking/newest_wins.hpp"
 #include "app/locking/release_rounds.hpp"
 #include "app/locking/repeated_release.hpp"
+#include "app/marks/late_marker.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>

@@ -39,21 +39,10 @@ def commands_of(redis, seen):
         monitor.terminate()
 
 
-def test_minimal_rights_find_holds_and_marks_in_an_old_spelling(user):
+def test_minimal_rights_find_marks_in_an_old_spelling(user):
     klock, name = user(*rights("lock")), "cafe\u0301"
-    old = ("--key", "klock:" + name)  # see run/test_names.py
-    assert klock.run("run", *old, name, "--", klock.path, "run", "-n", name, "true").status == 0
-    holder = klock.hold(name, *old, "--once", "k", command="read x; true", stdin=subprocess.PIPE)
-    assert klock.run("run", "-n", name, "true").status == 75
-    holder.popen.stdin.close()
-    assert holder.wait() == 0
+    assert klock.run("run", "--key", "klock:" + name, "--once", "k", name, "true").status == 0  # see run/test_names.py
     assert [klock.run("run", "--once", key, name, "echo", "ran").out for key in ("k", "other")] == ["", "ran\n"]
-    assert klock.run("run", "-n", *old, name, "true").status == 0
-    slot = ("run", "-n", "--slots", "2", name, "true")
-    assert klock.run("run", "--slots", "2", *old, name, "--", klock.path, *slot).status == 0
-    assert klock.run(*slot).status == 0
-    klock.hold(name, "--slots", "2", *old)
-    assert klock.run(*slot).status == 75, "slots under two keys are not counted together"
 
 
 def test_a_mark_is_cleared_without_rights_to_the_old_spelling(user):

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Names that look the same are one lock, and what the first release stored is found."""
+"""Names that look the same are one lock, and a mark that is stored under the typed spelling is found."""
 import json
 import re
-import signal
 
-import pytest
-from support.proc import wait_until
 from support.runner import lock_files
 
 NORMAL, PASTED, OTHER = "caf\u00e9", "ca\u00adfe\u0301", "\u200bcaf\u00e9"
-# With --key everything is stored where the first release has it.
+# With --key a mark is stored under the name and the key as they are typed.
 OLD = ("--key", "klock:" + PASTED)
 
 
@@ -60,57 +57,16 @@ def test_odd_names_go_on(store):
         assert (done.status, done.err, len(json.loads(done.out))) == (0, "", 1), ascii(name)
 
 
-def test_an_old_hold_excludes_and_its_shell_goes_on(store):
-    shell = lease(store, *OLD, PASTED)
-    assert_taken(store, PASTED)
-    assert store.run("run", PASTED, "true", env=shell).status == 0
-    assert "holds it already" in store.run("acquire", PASTED, env=shell).err
-    waiter, impatient = (store.start("run", "-v", PASTED, "echo", "ran") for _ in range(2))
-    wait_until(lambda: "waiting for" in waiter.err and "waiting for" in impatient.err, what="both wait")
-    impatient.send(signal.SIGTERM)
-    assert (impatient.wait(), waiter.out) == (143, "")
-    for command in ("check", "renew", "release"):
-        assert store.run(command, PASTED, env=shell).status == 0, command
-    assert (waiter.wait(), waiter.out) == (0, "ran\n")
-
-
-@pytest.mark.parametrize("words", [("run", PASTED, "echo", "ran"), ("acquire", "--no-keeper", PASTED)], ids=["run", "acquire"])
-def test_an_old_hold_that_begins_while_we_wait_excludes(store, words):
-    first = lease(store, NORMAL)
-    waiter = store.start(*words)
-    wait_until(lambda: store.waiters(NORMAL), what="it waits")
-    old = lease(store, *OLD, PASTED)
-    assert store.run("release", NORMAL, env=first).status == 0
-    wait_until(lambda: "an older klock" in store.run("log").out, what="it has given the lock back")
-    assert (waiter.status, waiter.out) == (None, "")
-    assert store.run("release", PASTED, env=old).status == 0
-    assert waiter.wait() == 0 and waiter.out
-
-
-def test_who_must_not_queue_up_does_not_wait_for_an_old_hold(store):
-    lease(store, *OLD, PASTED)
-    assert store.run("run", "--max-waiters", "0", PASTED, "true").status == 75
-
-
-def test_an_old_reader_lets_readers_in(store):
-    lease(store, "-s", *OLD, PASTED)
-    assert [store.run("run", "-n", mode, PASTED, "true").status for mode in ("-s", "-x")] == [0, 75]
-
-
-def test_an_old_hold_beside_a_new_one_is_shown_and_freed(store):
-    lease(store, PASTED)
-    lease(store, *OLD, PASTED)
-    assert len(json.loads(store.run("status", "--json", PASTED).out)) == 2
-    first = store.run("force-release", "--yes", PASTED)
-    assert first.status == 1 and "repeat this command" in first.err
-    assert store.run("force-release", "--yes", PASTED).status == 0
-    assert store.is_free(PASTED)
-
-
 def test_an_old_mark_counts(store):
     store.run("run", "--once", PASTED, *OLD, PASTED, "true")
     assert store.run("run", "--once", PASTED, "--skip-exit-code", "9", PASTED, "true").status == 9
     assert [store.run("once", what, PASTED, PASTED).status for what in ("show", "clear", "show")] == [0, 0, 1]
+
+
+def test_an_old_mark_skips_the_work_although_the_lock_is_busy(store):
+    store.run("run", "--once", PASTED, *OLD, PASTED, "true")
+    store.hold(NORMAL)
+    assert store.run("run", "-n", "--once", PASTED, "--skip-exit-code", "9", PASTED, "true").status == 9
 
 
 def test_an_old_mark_that_is_made_while_we_wait_counts(store):

@@ -81,10 +81,10 @@ TEST(LockNames, PrefixAndKeyAreExact) {
 }
 
 TEST(LockNames, AnOldKeyOnlyWhereSomethingMayBeStored) {
-  EXPECT_EQ(make_lock_name("klock:", "e\u0301", {})->legacy_key, "klock:e\u0301");
-  EXPECT_EQ(make_lock_name("klock:", "e\u0301", "k")->legacy_key, "");
+  EXPECT_EQ(make_lock_name("klock:", "e\u0301", {})->typed_key, "klock:e\u0301");
+  EXPECT_EQ(make_lock_name("klock:", "e\u0301", "k")->typed_key, "");
   for (const char* name : {"a", "\u00e9", "a\u200b"})
-    EXPECT_EQ(make_lock_name("klock:", name, {})->legacy_key, "");
+    EXPECT_EQ(make_lock_name("klock:", name, {})->typed_key, "");
 }
 
 TEST(LockNames, WhatWouldBeNoNameStaysAsTyped) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/locking/late_marker.hpp"
+#include "app/marks/late_marker.hpp"
 
 #include <algorithm>
 

@@ -152,7 +152,7 @@ class ForcedRelease {
       no(of(holder) + "not proven dead: a run that has joined the hold may be on another host",
          without_stale(holder));
     } else if (request_.stale) {
-      if (provably_dead(holder.who, lock_.name, holder.id)) return false;
+      if (provably_dead(holder.who, holder.id)) return false;
       no(of(holder) + "not proven dead: " +
              (holder.foreign || is_process(holder) ? "its process may still be running"
                                                    : "this hold needs no process"),

@@ -18,7 +18,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_answer_time = std::chrono::seconds(2);
-// The keeper's answers. An older klock reads any byte as k_held.
+// The keeper's answers.
 constexpr char k_held = 'h';
 constexpr char k_unsure = '?';
 

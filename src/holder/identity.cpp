@@ -35,25 +35,12 @@ std::string origin() {
   return boot.substr(0, 8) + "/" + std::string(space.data(), static_cast<std::size_t>(length));
 }
 
-// The command line of process `pid`, with a NUL before and after each argument.
-std::string arguments_of(pid_t pid) {
-  return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
-}
-
 // Whether `pid` is the guard of the hold, which is still stopping the work.
-bool is_guard_of(pid_t pid, const std::string& name, std::string_view token_id) {
+bool is_guard_of(pid_t pid, std::string_view token_id) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
   if (has_hold_label(pid, id_for_guard(token_id))) return true;
   // The guard of a dead keeper polls, and so needs a moment to notice that the work has ended.
-  if (!await_end_of_label(pid, id_for_keeper_guard(token_id), BootClock::now() + std::chrono::seconds(1)))
-    return true;
-  // The guard of klock before 0.2.0 has no label, but the lock's name among its arguments.
-  const std::string words = arguments_of(pid);
-  if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;
-  // That guard has the same arguments as its klock process. So a parent with different arguments has adopted
-  // the guard.
-  const pid_t parent = parent_of(pid);
-  return parent != 0 && arguments_of(parent) != words;  // 0: the guard has just ended
+  return !await_end_of_label(pid, id_for_keeper_guard(token_id), BootClock::now() + std::chrono::seconds(1));
 }
 
 }  // namespace
@@ -75,7 +62,7 @@ bool is_from_here(const ProcessInfo& who) {
   return who.pid > 0 && !who.origin.empty() && who.origin == origin();
 }
 
-bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id) {
+bool provably_dead(const ProcessInfo& who, std::string_view token_id) {
   if (!is_from_here(who)) return false;
   if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
   const std::vector<pid_t> processes = all_processes();
@@ -83,7 +70,7 @@ bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;
   for (const pid_t pid : processes) {
     if (pid == 1) continue;  // init is never a job, and often cannot be inspected
-    if (is_guard_of(pid, name, token_id) || has_hold_label(pid, token_id)) return false;
+    if (is_guard_of(pid, token_id) || has_hold_label(pid, token_id)) return false;
     const Fd environment(open(in_proc(pid, "environ").c_str(), O_RDONLY | O_CLOEXEC));
     if (!environment && errno != ENOENT && errno != ESRCH) return false;
     if (is_under_hold(read_all(environment.get(), std::size_t{4} << 20), token_id)) return false;

@@ -20,12 +20,11 @@ ProcessInfo describe_self(std::string program, std::string message);
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
-// Whether a holder of the lock `name` and all its work are certainly dead. True only if `who` is_from_here()
-// and all of these are gone: its process, any orphaned guard with `name` among its arguments, any process
-// with the hold's label (hold_label.hpp), and any process started under the hold (its KLOCK_TOKEN or
-// KLOCK_HELD has a token with the id `token_id`). False for a hold without a process (pid 0). Reads /proc,
-// and is false if some process other than init cannot be inspected. Waits up to a second for the guard of a
-// dead keeper.
-bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id);
+// Whether a holder and all its work are certainly dead. True only if `who` is_from_here() and all of these
+// are gone: its process, any process with the label of the hold or of its guard (hold_label.hpp), and any
+// process started under the hold (its KLOCK_TOKEN or KLOCK_HELD has a token with the id `token_id`). False
+// for a hold without a process (pid 0). Reads /proc, and is false if some process other than init cannot be
+// inspected. Waits up to a second for the guard of a dead keeper.
+bool provably_dead(const ProcessInfo& who, std::string_view token_id);
 
 }  // namespace klock

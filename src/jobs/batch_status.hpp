@@ -24,7 +24,7 @@ struct BatchCounts {
 };
 
 struct BatchStatus {
-  // nullopt while the calls under way have no report: they are new, of an older klock, or of another user.
+  // nullopt while the calls under way have no report: they are new, or of another user.
   std::optional<BatchCounts> counts = {};
   std::size_t failed = 0;                  // includes the failures that are not listed
   std::vector<ItemFailure> failures = {};  // at most k_most_failures, the newest first

@@ -6,13 +6,13 @@
 //
 //   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key  [flags  [hold]]
 //
-// 0.3.0 writes ten fields, and takes an unknown event for damage. So each further kind of line has an event
-// that 0.3.0 knows, and in which it sees no result. Only job_line.cpp knows these encodings:
+// The field `event` is the name of an event of the log. A line that is no such event borrows a name, and has
+// no result. Only job_line.cpp knows these encodings:
 //
 //   a start that gets no hold of its own   waiting, with the id "ID.expect"
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
 //   the output of a run                    waiting, with the id "ID.output" and the text in `reason`
-//   a pause, or its end                    paused, with its length or 0 in `held`; 0.3.0 gives no length
+//   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
 //   a skip by --unless                     released, with no result and the start of k_unless_reason
 #pragma once
 

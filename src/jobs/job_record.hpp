@@ -48,7 +48,7 @@ struct JobRecord {
   std::optional<std::int64_t> last_success_ms;
   std::optional<std::size_t> success_place;  // see JobRun::place
   std::optional<std::int64_t> first_start_ms;
-  // The end of the last pause, only for tidy_jobs(). nullopt: 0.3.0 has paused the job, for an unknown time.
+  // The end of the last pause, only for tidy_jobs(). nullopt: its line has no length.
   std::optional<std::int64_t> paused_until_ms = 0;
   // These two are from the last line. That of a pause counts only in a record without other lines.
   std::int64_t changed_ms = 0;

@@ -31,8 +31,7 @@ struct ProcessInfo {
   std::string message;       // the text of the option -m
   std::string origin;        // boot id and pid namespace; `pid` is meaningful only within the same origin
   std::string command = {};  // the whole command line, only with --record-command full
-  // `group` and `has_result` let another process count this hold or waiter in the statistics. An older klock
-  // stores neither.
+  // `group` and `has_result` let another process count this hold or waiter in the statistics.
   std::string group = {};  // see group_of(); empty: unknown
   // True for a run, which the statistics count as succeeded or failed. It counts as failed if another process
   // ends its hold, or finds that the hold has ended.

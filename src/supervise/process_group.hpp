@@ -13,7 +13,7 @@
 
 namespace klock {
 
-// Makes a guard that is stopping its command skip the rest of the grace period. An older guard ignores it.
+// Makes a guard that is stopping its command skip the rest of the grace period.
 inline constexpr int k_hurry_signal = SIGXCPU;
 
 // A job with more processes may need its SIGKILL early.

@@ -157,9 +157,7 @@ class Run:
         with setups.postgres_server(self.bench) as server:
             url = server.url
             self.bench.output(*self.tool(KLOCK, url)("run"), TRUE)  # creates the schema
-            # A klock before 0.2.0 refuses the URL.
-            klocks = {key: tool for key, tool in self.tools({"PostgreSQL": url}).items()
-                      if self.bench.start(*tool("run"), TRUE).wait() == 0}
+            klocks = self.tools({"PostgreSQL": url})
             commands = {who: [*tool("run"), TRUE] for (_, who), tool in klocks.items()}
             commands["floor"] = [setups.postgres_floor(self.bench, "postgres_floor"), url, TRUE]
             walls = Walls(self.bench, commands, self.count(30), 3)

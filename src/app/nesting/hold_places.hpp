@@ -16,9 +16,8 @@ namespace klock {
 // Where a hold was taken. In the environment a place is one word with % escapes, such as
 // "ID,name=n,prefix=klock:,url=redis://h".
 //
-// KLOCK_PLACES has a word for each hold; klock before 0.1.0 passes that variable on untouched. If options
-// chose the place, the word is also put into KLOCK_HELD, so that passing this one variable through sudo is
-// enough; klock before 0.1.0 skips the word there. For other holds KLOCK_HELD has only the token.
+// KLOCK_PLACES has a word for each hold. If options chose the place, the word is also put into KLOCK_HELD, so
+// that passing this one variable through sudo is enough. For other holds KLOCK_HELD has only the token.
 struct HoldPlace {
   std::string id;                  // Token::id()
   std::vector<std::string> names;  // in their normal spelling: NAME, then those of --also

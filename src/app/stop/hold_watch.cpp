@@ -129,8 +129,7 @@ std::optional<Warning> HoldWatch::doubt_about(const WatchedHold& hold) const {
   // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
   const bool is_lost = end && end->kind == EventKind::lost;
   // Nor does it for a locked descriptor, as the steps of that script have no token.
-  if (is_released ||
-      (!is_lost && !flock_path(lock_.name) && provably_dead(holder.who, lock_.name, holder.id)))
+  if (is_released || (!is_lost && !flock_path(lock_.name) && provably_dead(holder.who, holder.id)))
     return std::nullopt;
   std::string what = "its lease ran out without an answer from its holder";
   if (is_lost) what = "its holder has lost the lock (" + escape_text(end->reason) + ")";

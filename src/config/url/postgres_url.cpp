@@ -245,7 +245,7 @@ void take_repeated_hosts(const std::vector<std::string>& written, Parameters& pa
     if ((host + ports.back()).find(',') != std::string::npos) return;
     if (has_port) host.erase(host.find(':'));
   }
-  // libpq and klock 0.2.0 can use such a URL too, and have their locks on its last host.
+  // libpq uses only the last host of such a URL, so that is where the data is.
   if (!has_port)
     for (auto* const list : {&hosts, &ports}) std::rotate(list->begin(), list->end() - 1, list->end());
   parameters["host"] = join(hosts, ",");

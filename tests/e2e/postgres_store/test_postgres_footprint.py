@@ -48,7 +48,7 @@ def test_a_holder_is_notified_on_either_channel(make_postgres, make_klock, chann
         server.psql("REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC")
     klock = make_klock(server.url)
     holder = listening_holder(klock, server)
-    if channel == "own":  # as klock 0.2.0 notifies
+    if channel == "own":  # klock would notify the common channel too
         server.psql("WITH gone AS (DELETE FROM klock.entries RETURNING id) SELECT pg_notify('klock_' || id, id) FROM gone")
     else:
         assert klock.run("force-release", "--yes", "n").status == 0

@@ -58,24 +58,24 @@ class ProofOfDeath : public testing::Test {
 
 TEST_F(ProofOfDeath, OnlyAProcessOfThisBootAndNamespaceCanBeProvenDead) {
   const ProcessInfo gone = somebody_gone();
-  EXPECT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
+  EXPECT_TRUE(provably_dead(gone, "0123456789ab"));
   ProcessInfo elsewhere = gone;
   elsewhere.origin = "other";
-  EXPECT_FALSE(provably_dead(elsewhere, "no-such-lock", "0123456789ab"));
+  EXPECT_FALSE(provably_dead(elsewhere, "0123456789ab"));
   ProcessInfo unknown = gone;
   unknown.origin.clear();
-  EXPECT_FALSE(provably_dead(unknown, "no-such-lock", "0123456789ab"));
-  EXPECT_FALSE(provably_dead(describe_self("x", ""), "no-such-lock", "0123456789ab"));
+  EXPECT_FALSE(provably_dead(unknown, "0123456789ab"));
+  EXPECT_FALSE(provably_dead(describe_self("x", ""), "0123456789ab"));
 }
 
 TEST_F(ProofOfDeath, WhoCannotLookProvesNothing) {
   const ProcessInfo gone = somebody_gone();
-  ASSERT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
+  ASSERT_TRUE(provably_dead(gone, "0123456789ab"));
   const pid_t without_descriptors = fork();
   if (without_descriptors == 0) {
     const rlimit none{0, 0};
     setrlimit(RLIMIT_NOFILE, &none);
-    _exit(provably_dead(gone, "no-such-lock", "0123456789ab") ? 1 : 0);
+    _exit(provably_dead(gone, "0123456789ab") ? 1 : 0);
   }
   int status = -1;
   waitpid(without_descriptors, &status, 0);
@@ -93,10 +93,10 @@ TEST_F(ProofOfDeath, ADescendantWithTheTokenKeepsAHoldAlive) {
       _exit(1);
     }
     const Instant limit = BootClock::now() + std::chrono::seconds(5);
-    while (provably_dead(who, "no-such-lock", "feedfacefeed") && BootClock::now() < limit)
+    while (provably_dead(who, "feedfacefeed") && BootClock::now() < limit)
       usleep(1000);  // until it has exec'd
-    EXPECT_FALSE(provably_dead(who, "no-such-lock", "feedfacefeed")) << variable;
-    EXPECT_TRUE(provably_dead(who, "no-such-lock", "aaaaaaaaaaaa")) << variable;
+    EXPECT_FALSE(provably_dead(who, "feedfacefeed")) << variable;
+    EXPECT_TRUE(provably_dead(who, "aaaaaaaaaaaa")) << variable;
     kill(orphan, SIGKILL);
     waitpid(orphan, nullptr, 0);
   }
@@ -105,12 +105,12 @@ TEST_F(ProofOfDeath, ADescendantWithTheTokenKeepsAHoldAlive) {
 TEST_F(ProofOfDeath, AProcessThatMarksAHoldKeepsItAlive) {
   const ProcessInfo who = somebody_gone();
   const std::string id = random_hex128().value().substr(0, 12);  // /proc shows the marks of other tests too
-  EXPECT_TRUE(provably_dead(who, "no-such-lock", id));
+  EXPECT_TRUE(provably_dead(who, id));
   Fd mark = label_hold(id);
-  EXPECT_FALSE(provably_dead(who, "no-such-lock", id));
-  EXPECT_TRUE(provably_dead(who, "no-such-lock", id.substr(0, 11) + (id.back() == 'a' ? "b" : "a")));
+  EXPECT_FALSE(provably_dead(who, id));
+  EXPECT_TRUE(provably_dead(who, id.substr(0, 11) + (id.back() == 'a' ? "b" : "a")));
   mark.reset();
-  EXPECT_TRUE(provably_dead(who, "no-such-lock", id));
+  EXPECT_TRUE(provably_dead(who, id));
 }
 
 }  // namespace

@@ -102,8 +102,8 @@ std::optional<LockName> name_of(const std::string& file_name, const std::optiona
   if (!key) return std::nullopt;
   if (auto name = plain_name(prefix, *key)) return LockName{*std::move(name), *key};
   if (!record) return std::nullopt;
-  // klock before 0.1.0 records no prefix. In such a record, a key that ends with the lock's name but does not
-  // start with our prefix is assumed to belong to another prefix.
+  // In a record without a prefix, a key that ends with the lock's name but does not start with our prefix is
+  // assumed to belong to another prefix.
   const bool listed = record->prefix ? record->prefix == prefix
                                      : key->starts_with(prefix) || (fits && !key->ends_with(record->name));
   if (!listed) return std::nullopt;

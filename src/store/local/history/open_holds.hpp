@@ -12,9 +12,9 @@
 
 namespace klock {
 
-// A hold starts with an `acquired` line. A line with the event "open" also says that a hold goes on; an older
-// klock skips such lines. This class touches no file. For speed it searches the lines instead of parsing
-// them, as a run may have to wait for it.
+// A hold starts with an `acquired` line. A line with the event "open" also says that a hold goes on. This
+// class touches no file. For speed it searches the lines instead of parsing them, as a run may have to wait
+// for it.
 class OpenHolds {
  public:
   // `lines` are whole lines, oldest first, and must outlive this object.

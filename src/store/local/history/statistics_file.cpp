@@ -44,7 +44,7 @@ struct StoredHistogram {
   std::uint64_t max_ms;
 };
 
-// klock up to 0.1.0 neither reads nor writes this part of a slot. If the file lacks it, it reads as zeros.
+// A stored slot may lack this part, which then reads as zeros.
 struct SlotExtension {
   std::uint64_t succeeded;
   std::uint64_t failed;
@@ -142,9 +142,9 @@ std::int64_t last_use_of(const Slot& slot) {
 
 // Whether the group in `slot` must give the slot to a new group. `to_regular` says that the new group has
 // been acquired before. A one-off group (acquired at most once) gives way to such a regular group at once,
-// and to any group after 30 days without use. Other groups give way only after those 30 days. If only an
-// older klock has used them, their last use is unknown: the 30 days then count from their first event, and
-// they give way only to a regular group.
+// and to any group after 30 days without use. Other groups give way only after those 30 days. If the
+// slot does not tell their last use, the 30 days count from their first event, and they give way only to a
+// regular group.
 bool gives_way(const Slot& slot, std::int64_t now_ms, bool to_regular) {
   const bool unused = last_use_of(slot) < now_ms - k_forget_after_ms;
   if (is_one_off(slot)) return unused || to_regular;

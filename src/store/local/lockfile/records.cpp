@@ -208,8 +208,7 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
     text.add_flag("overtaken", true);
   else if (record.offered_ns > 0)
     text.add("offered_ns", record.offered_ns);
-  if (record.quick) text.add_flag("quick", true);
-  if (record.process > 0) text.add("process", record.process);
+  text.add("process", record.process);
   add_mode(text, record.mode);
   add_process_info(text, record.who, {48, 80, 80, 100});
   add_group(text, record.who, k_wait_size);
@@ -226,7 +225,6 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
                     object.number("since_ns"),
                     object.flag("overtaken"),
                     object.number("offered_ns"),
-                    object.flag("quick"),
                     object.number("process")};
 }
 

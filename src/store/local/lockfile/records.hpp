@@ -57,9 +57,7 @@ struct WaitRecord {
   bool overtaken = false;
   // The BootClock time at which the free lock was offered to the waiter; 0 if there is no open offer.
   std::int64_t offered_ns = 0;
-  // The waiter follows the timing of waiter_timeout.hpp, which an older klock does not.
-  bool quick = true;
-  // The pid of the waiting klock process, as `who` may describe its shell; 0 if unknown.
+  // The pid of the waiting klock process, as `who` may describe its shell.
   std::int64_t process = 0;
 };
 

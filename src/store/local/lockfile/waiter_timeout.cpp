@@ -7,17 +7,12 @@
 
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <utility>
 
 namespace klock {
 namespace {
-
-// The timeout that an older klock gives each waiter ahead of it. An older klock also needs almost that long
-// to notice a free lock.
-constexpr std::chrono::seconds k_legacy_waiter_timeout{2};
 
 constexpr std::chrono::milliseconds k_slice_behind{1500};
 constexpr std::chrono::seconds k_longest_slice{15};
@@ -44,8 +39,7 @@ Duration far_slice(std::size_t tickets_ahead) {
 
 bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
   if (wait.who.origin != origin) return false;
-  const std::int64_t pid = wait.process > 0 ? wait.process : wait.who.pid;
-  const std::string status = read_small_file(in_proc(static_cast<pid_t>(pid), "status"), 256);
+  const std::string status = read_small_file(in_proc(static_cast<pid_t>(wait.process), "status"), 256);
   return status.find("\nState:\tT") != std::string::npos;
 }
 
@@ -82,18 +76,11 @@ Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant no
   return offers;
 }
 
-Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin,
-                       Duration enough) {
+Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, Duration enough) {
   Duration length{};
-  int counted_waiters = 0;
   for (const Ticket ticket : waiters) {
     const auto wait = read_wait(file, ticket);
-    if (wait && wait->overtaken) continue;
-    ++counted_waiters;
-    // The kernel wakes the first waiter at once, even if that waiter is an older klock.
-    const bool slow = wait && !wait->quick && ticket != waiters.front();
-    length = slow && !is_known_to_be_stopped(*wait, origin) ? k_legacy_waiter_timeout * counted_waiters
-                                                            : length + k_waiter_timeout;
+    if (!wait || !wait->overtaken) length += k_waiter_timeout;
     if (length > enough) break;
   }
   return length;
@@ -121,9 +108,6 @@ void show_alive(LockFile& file, Ticket mine) {
   if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
   wait->overtaken = false;
   wait->offered_ns = 0;
-  // An older klock drops `quick` and `process` when it rewrites our record to overtake us, so set them again.
-  wait->quick = true;
-  wait->process = getpid();
   (void)write_wait(file, *wait);
 }
 

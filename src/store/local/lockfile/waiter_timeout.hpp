@@ -51,10 +51,9 @@ struct Offers {
 // overdue.
 Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant now, const std::string& origin);
 
-// How long to wait before overtaking all of `waiters`: k_waiter_timeout for each that is not overtaken yet,
-// or longer if some of them are of an older klock. Stops counting once the sum is more than `enough`.
-Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin,
-                       Duration enough = Duration::max());
+// How long to wait before overtaking all of `waiters`: k_waiter_timeout for each that is not overtaken yet.
+// Stops counting once the sum is more than `enough`.
+Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, Duration enough);
 
 // Records that the timeouts of `waiters` have run out, so that nobody waits for them again.
 void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters);

@@ -156,7 +156,7 @@ Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cr
   }
   if (idle.empty()) return false;
   // Whatever lies beyond our next check is counted then.
-  const Duration timeouts = total_timeout(*file, idle, local.claim.who.origin, next_check() - idle_since);
+  const Duration timeouts = total_timeout(*file, idle, next_check() - idle_since);
   overtake_at = std::max(idle_since + timeouts, offers.answers_due);
   overtake = now >= overtake_at;
   return overtake;
@@ -170,7 +170,7 @@ Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user,
   const Offers offers = offer_lock(file, waiters, now, local.claim.who.origin);
   if (waiters.empty() || !offers.all_written || now < offers.answers_due) return false;
   const Duration elapsed = now - offers.since;
-  if (elapsed < total_timeout(file, waiters, local.claim.who.origin, elapsed)) return false;
+  if (elapsed < total_timeout(file, waiters, elapsed)) return false;
   record_overtaken(file, waiters);
   return true;
 }

@@ -14,8 +14,8 @@ Statement set_local(const std::string& name, std::string value);
 // Runs `query` to its end, commits, and only then sends its rows, as the result of the last command but one.
 std::vector<Statement> through_cursor(const Statement& query);
 
-// The process of an entry is woken on two channels, with the entry's id as the payload. Its `own` channel is
-// the only one that klock 0.2.0 knows. There are 16 `common` channels.
+// The process of an entry is woken on two channels, with the entry's id as the payload: on its `own`, and on
+// one of 16 `common` channels. It listens on one of the two.
 enum class Channel { own, common };
 
 // An SQL expression: whether this session can listen on Channel::own, and leave no new row by that.

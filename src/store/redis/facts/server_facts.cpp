@@ -289,7 +289,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
     return {too_few ? Severity::danger : Severity::warning, "min-replicas",
             what + (too_few ? ", and there are fewer" : "") +
                 ": before Redis 6.2.7 it does not apply to scripts, so a master that is cut off may go on "
-                "giving locks to other programs and to an older klock; this klock takes none there",
+                "giving locks to other programs; klock takes none there",
             "upgrade the server to 6.2.7 or later, and run klock doctor again"};
   if (too_few)
     return {Severity::danger, "min-replicas", what + ", and there are fewer: the server refuses to write",

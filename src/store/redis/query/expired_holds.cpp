@@ -13,7 +13,7 @@ namespace {
 constexpr std::size_t k_locks_at_once = 1000;
 
 // Removes from `holds` those that are still held, and those whose lock cannot be read. A hold can seem
-// overdue and still be held, because an older klock renews it without updating the statistics.
+// overdue and still be held, because a renewal need not reach the statistics, as on a Cluster.
 void drop_held(std::vector<Event>& holds, LockReader& reader, Instant deadline, Interrupt interrupt) {
   std::set<std::string> keys;
   for (const Event& hold : holds) keys.insert(hold.lock.key);

@@ -170,7 +170,7 @@ end
 -- Parses the entry of `token` in WAITERS. Returns nil if the entry is missing or damaged. Its format is
 --   alive_until(ms) since(ms) ttl(ms) polls mode details
 -- The Flag `polls` says that the waiter does not listen on its channel. If the waiter was told when to poll next, its
--- details begin with that time ("due", ms) until it has polled. An older klock ignores that field.
+-- details begin with that time ("due", ms) until it has polled.
 local WAIT_ENTRY = '^(%d+) (%d+) (%d+) ([' .. Flag.all .. ']) (%w+) (.*)$'
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)

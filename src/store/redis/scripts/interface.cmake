@@ -2,7 +2,7 @@
 # The interface between C++ and the Lua scripts: the named values, and each script's parts and arguments. Both languages take
 # them from here; src/cmake/Scripts.cmake says how. A script's own file describes its replies.
 
-# The next three groups are stored, and every released klock reads them, so their texts must not change.
+# The next three groups are stored, so their texts must not change.
 
 # The state in an entry of HOLDERS; see holder_of() in common.lua.
 klock_values(HoldState

@@ -118,8 +118,8 @@ end
 
 -- Closes the open holds (see open.lua) in the statistics hash `key` that expired so long ago that their entries in HOLDERS are
 -- gone: logs and counts each as expired. Until that happens, `klock log` and `klock stats` find such holds themselves (see
--- expired_holds.hpp). The log is checked first, because an older klock, or one that uses another group, may
--- have logged the end without removing the open hold's field.
+-- expired_holds.hpp). The log is checked first, because a klock that uses another group may have
+-- logged the end without removing the open hold's field.
 local function close_expired(key)
   local fields, over, from, to = redis.pcall('HGETALL', key), {}, now, 0
   for i = 1, #fields, 2 do

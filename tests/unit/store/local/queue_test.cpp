@@ -109,27 +109,14 @@ TEST_F(LocalStoreTest, WhoWaitsBehindAStoppedWaiterIsNotOvertakenByALaterOne) {
   EXPECT_TRUE(eventually([&] { return files().empty(); }));
 }
 
-TEST_F(LocalStoreTest, AnOlderKlockGetsTheTimeThatItNeedsUnlessItIsStopped) {
+TEST_F(LocalStoreTest, EachWaiterAheadAddsOneTimeoutUntilThatIsEnough) {
   Child first = running_holder("x");
-  Child stopped = queued("x", "stopped");
-  stopped.stop();
+  Child waiter = queued("x", "waiter");
   const auto file = LockFile::open(directory_ + "/" + files().at(0), LockFile::Open::existing).value();
-  const pid_t stopped_pid = read_wait(*file, 0).value().who.pid;
-  const auto turns_with = [&](pid_t pid, const std::string& origin) {
-    WaitRecord older;
-    older.ticket = 1;
-    older.who.pid = pid;
-    older.who.origin = origin;
-    older.quick = false;
-    EXPECT_TRUE(write_wait(*file, older));
-    return total_timeout(*file, {0, 1}, "here");
-  };
-  EXPECT_EQ(turns_with(getpid(), "here"), std::chrono::seconds(4));
-  EXPECT_EQ(turns_with(stopped_pid, "here"), 2 * k_waiter_timeout);
-  EXPECT_EQ(turns_with(stopped_pid, "elsewhere"), std::chrono::seconds(4));
-  EXPECT_EQ(total_timeout(*file, {0, 1}, "here", k_waiter_timeout / 2), k_waiter_timeout);
-  EXPECT_EQ(total_timeout(*file, {0, 1}, "here", k_waiter_timeout), std::chrono::seconds(4));
-  stopped.kill();
+  EXPECT_TRUE(write_wait(*file, {.ticket = 1, .who = {}, .overtaken = true}));
+  EXPECT_EQ(total_timeout(*file, {0, 1, 2}, Duration::max()), 2 * k_waiter_timeout);
+  EXPECT_EQ(total_timeout(*file, {0, 1, 2}, k_waiter_timeout / 2), k_waiter_timeout);
+  waiter.kill();
   release_and_join(first);
 }
 

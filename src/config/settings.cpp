@@ -103,13 +103,6 @@ Duration default_kill_after() {
   return parse_duration(find_setting("kill-after")->preset).value_or(Duration::zero());
 }
 
-void fit_kill_after(Settings& settings) {
-  Setting<Duration>& time = settings.kill_after;
-  // If a file only repeats the default, treat the value as the default, which is cut to fit the lease.
-  if (time.from_file() && time.value == default_kill_after()) time.origin = Origin::built_in;
-  if (!time.given()) time.value = kill_after_within_lease(settings);
-}
-
 }  // namespace
 
 Duration kill_after_within_lease(const Settings& settings) {
@@ -135,7 +128,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_settings(flags, values, settings);
   fit_waiting(settings, subcommand);
-  fit_kill_after(settings);
+  if (!settings.kill_after.given()) settings.kill_after.value = kill_after_within_lease(settings);
   return settings;
 }
 

@@ -33,13 +33,19 @@ def test_the_defaults_of_the_sample_file_change_nothing(on_redis, config):
     defaults = shown(on_redis, "run", "n", "true")
     lines = [f"{key} = {value}\n" for key, value in re.findall(r"^#([a-z-]+) = (.*)", SAMPLE.read_text(), re.M)
              if value.strip('"') in (defaults.get(key), "false")]
-    assert 'kill-after = "5s"\n' in lines
+    lines.remove('kill-after = "5s"\n')
     written = config("".join(lines))
     short = ("run", "--ttl", "6", "n", "true")
     assert shown(on_redis, written, *short).items() >= shown(on_redis, *short).items()
-    holder = on_redis.hold("n", written, command="trap 'sleep 5.5; exit 3' TERM; sleep 1000 & wait")
+
+
+def test_kill_after_of_five_seconds_in_a_file_counts_as_set(on_redis, config):
+    written = config('kill-after = "5s"\n')
+    done = on_redis.run("run", written, "--ttl", "6", "n", "true")
+    assert done.status == 64 and "more than a third of the lease" in done.err
+    holder = on_redis.hold("n", written, command="trap '' TERM; exec sleep 1000")
     holder.send(signal.SIGTERM)
-    assert holder.wait() == 3
+    assert holder.wait() == 137
 
 
 def test_shown_is_what_counts(on_local, config):

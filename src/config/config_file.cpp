@@ -3,7 +3,8 @@
 
 #include "config/file_advice.hpp"
 #include "config/setting_table.hpp"
-#include "config/toml_text.hpp"
+#include "config/toml_depth.hpp"
+#include "config/values/stray_character.hpp"
 
 // Some assertions in toml++ fail on invalid input such as "[^", so they are switched off. toml++ still
 // rejects that input with an ordinary error.
@@ -59,19 +60,17 @@ Unexpected<Error> unknown_key(const std::string& where, std::string_view name, c
                  advice.empty() ? "the keys are the long option names of 'klock run'" : advice);
 }
 
-std::string syntax_mistake(std::string_view text, const toml::parse_error& error) {
-  if (std::string cause = hidden_cause(text, error.source().begin.line); !cause.empty()) return cause;
-  for (auto number = error.source().begin.line; number > 1; --number) text.remove_prefix(text.find('\n') + 1);
-  const std::string_view line = text.substr(0, text.find('\n'));
-  // Give no advice on the syntax of a line that parses by itself. Such a line has a different fault, such as
-  // a repeated key.
-  if (std::string advice = line_advice(line);
-      !advice.empty() && (line_of_too_many_dots(line) != 0 || !toml::parse(line)))
-    return advice;
-  // The parser's message ends by quoting the text that it has read. Cut that text off, as it may be part of a
-  // password.
+// The parser's message ends by quoting the text that it has read, which may be part of a password.
+std::string cause_of(const toml::parse_error& error) {
   const std::string_view why = error.description();
-  return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
+  return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\", why.find("escape")))));
+}
+
+std::string advice_on_line(std::string_view text, std::size_t number) {
+  for (; number > 1; --number) text.remove_prefix(text.find('\n') + 1);
+  const std::string_view line = without_byte_order_mark(text.substr(0, text.find('\n')));
+  // A line that parses by itself has another fault than its syntax, such as a repeated key.
+  return line_of_too_many_dots(line) != 0 || !toml::parse(line) ? line_advice(line) : "";
 }
 
 // Stores `value` under the name of the setting that `key` sets. Fails if the same file has set that setting
@@ -128,9 +127,10 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
                    "is this the right file? No key has a dot");
   const toml::parse_result parsed = toml::parse(text);
   if (!parsed) {
-    const auto line = std::to_string(parsed.error().source().begin.line);
+    const std::size_t line = parsed.error().source().begin.line;
     return failure(ErrorKind::config,
-                   path + ":" + line + ": not valid TOML: " + syntax_mistake(text, parsed.error()));
+                   path + ":" + std::to_string(line) + ": not valid TOML: " + cause_of(parsed.error()),
+                   advice_on_line(text, line));
   }
   for (const auto& [toml_key, node] : parsed.table()) {
     const std::string where = path + ":" + std::to_string(node.source().begin.line);

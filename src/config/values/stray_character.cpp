@@ -18,17 +18,7 @@ bool is_typographic_dash(char32_t code) {
   return (code >= 0x2010 && code <= 0x2015) || code == 0x2212;
 }
 
-std::string describe_at_an_end(char32_t code) {
-  if (code == ' ') return "a space";
-  if (code == '\t') return "a tab";
-  if (code == '\r') return "a carriage return (CR)";
-  if (code == '\n') return "a line break";
-  if (code == '"' || code == '\'' || code == '`') return "a quote";
-  return describe_look_alike(code);
-}
-
-}  // namespace
-
+// For example "a no-break space (U+00A0)". "" unless the character is invisible, or looks like one of ASCII.
 std::string describe_look_alike(char32_t code) {
   if (code < 0x80) return {};
   const char* kind = nullptr;
@@ -50,6 +40,17 @@ std::string describe_look_alike(char32_t code) {
   std::snprintf(number, sizeof number, " (U+%04X)", static_cast<unsigned>(code));
   return std::string(kind) + number;
 }
+
+std::string describe_at_an_end(char32_t code) {
+  if (code == ' ') return "a space";
+  if (code == '\t') return "a tab";
+  if (code == '\r') return "a carriage return (CR)";
+  if (code == '\n') return "a line break";
+  if (code == '"' || code == '\'' || code == '`') return "a quote";
+  return describe_look_alike(code);
+}
+
+}  // namespace
 
 std::string stray_character(std::string_view text) {
   std::string within;

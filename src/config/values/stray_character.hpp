@@ -8,10 +8,6 @@
 
 namespace klock {
 
-// Describes a character that is invisible or easily mistaken for an ASCII character: "a no-break space
-// (U+00A0)", "a typographic quote (U+201C)". Returns "" for every other character, including all of ASCII.
-std::string describe_look_alike(char32_t code);
-
 // Describes a character in `text` that is almost surely an accident: "ends with a space", "begins with a
 // quote", "contains an invisible character (U+200B)". Returns "" if there is no such character.
 std::string stray_character(std::string_view text);

@@ -70,12 +70,12 @@ def test_a_password_in_the_place_of_the_user(make_klock, make_redis):
 
 
 FILES = {
-    "UTF-16": 'ttl = "30s"\n'.encode("utf-16"),
-    ":2: not valid TOML: the line contains a no-break space": '# \u201cx\u201d\nttl\u00a0= "30s"\n'.encode(),
-    "Latin-1; save it as UTF-8": '# ge\u00e4ndert\nttl = "30s"\n'.encode("latin-1"),
-    "typographic quote": "ttl = \u201c30s\u201d\n".encode(),
-    "typographic dash": 'kill\u2013after = "3s"\n'.encode(),
-    "carriage return": b"# first\rttl = 30\r",
+    ":1: not valid TOML: Encountered invalid utf-8": 'ttl = "30s"\n'.encode("utf-16"),
+    ":2: not valid TOML: Encountered invalid utf-8": 'ttl = "30s"\n# ge\u00e4ndert\n'.encode("latin-1"),
+    ":2: not valid TOML: Error while parsing key": '# \u201cx\u201d\nttl\u00a0= "30s"\n'.encode(),
+    "could not determine value type; the value needs quotes": "\ufeffttl = \u201c30s\u201d\n".encode(),
+    ":1: not valid TOML: Error while parsing key-value pair": 'kill\u2013after = "3s"\n'.encode(),
+    "expected '\\n' after '\\r'": b"# first\rttl = 30\r",
     "ends with a no-break space": 'ttl = "30s\u00a0"\n'.encode(),
     "needs quotes": b"\xef\xbb\xbfprefix = 'x'\r\nttl = 30s # \xc2\xa0\r\n",
     ":1: more than 256 dots": b"a." * 100_000 + b"a = 1\n",
@@ -90,6 +90,12 @@ def test_the_cause_in_a_configuration_file_is_named(on_local, tmp_path, cause):
     (tmp_path / "klock.toml").write_bytes(FILES[cause])
     done = on_local.run("list", "--config", tmp_path / "klock.toml")
     assert done.status == 78 and cause in done.err and len(done.err) < 1000, done.err[:1000]
+
+
+def test_a_byte_order_mark_and_crlf_change_nothing_in_a_configuration_file(on_local, tmp_path):
+    (tmp_path / "klock.toml").write_bytes(b'\xef\xbb\xbfprefix = "app:"\r\n# a comment\r\n\r\nttl = 30\r\n')
+    done = on_local.run("run", "-v", "--config", tmp_path / "klock.toml", "n", "true")
+    assert done.status == 0 and "prefix app: (" in done.err and f"ttl 30s ({tmp_path}/klock.toml:4)" in done.err
 
 
 def test_dots_in_strings_and_comments_do_not_count(on_local, tmp_path):

@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "config/toml_text.hpp"
-
-#include "config/values/stray_character.hpp"
-#include "util/text/unicode.hpp"
+#include "config/toml_depth.hpp"
 
 #include <algorithm>
 
@@ -54,28 +51,6 @@ std::size_t line_of_too_many_dots(std::string_view text) {
     if (c == '.' && ++dots > k_most_dots) return line;
   }
   return 0;
-}
-
-std::string hidden_cause(std::string_view text, std::size_t number) {
-  if (is_utf16(text)) return "the file is encoded as UTF-16; save it as UTF-8";
-  for (std::size_t at = text.find('\r'); at != std::string_view::npos; at = text.find('\r', at + 1))
-    if (!text.substr(at).starts_with("\r\n"))
-      return "a line ends with a carriage return (CR) alone; save the file with Unix line ends";
-  text = without_byte_order_mark(text);  // the parser accepts this byte order mark
-  const std::string syntax = syntax_of(text);
-  std::string_view line = syntax;
-  for (; number > 1; --number) line.remove_prefix(line.find('\n') + 1);
-  for (line = line.substr(0, line.find('\n')); !line.empty();) {
-    const CodePoint point = decode_utf8(line);
-    if (const std::string kind = describe_look_alike(point.value); !kind.empty())
-      return "the line contains " + kind + "; type it again with plain spaces, hyphens and straight quotes";
-    line.remove_prefix(std::max<std::size_t>(point.length, 1));
-  }
-  for (std::size_t length = 0; !text.empty(); text.remove_prefix(length)) {
-    length = decode_utf8(text).length;
-    if (length == 0) return "the file is in another encoding, such as Latin-1; save it as UTF-8";
-  }
-  return {};
 }
 
 }  // namespace klock

@@ -3,7 +3,6 @@
 #include "cli/parser.hpp"
 #include "util/command_line.hpp"
 #include "util/fatal.hpp"
-#include "util/threads/main_stack.hpp"
 
 #include <malloc.h>
 
@@ -31,5 +30,5 @@ int main(int argc, char** argv) {
   std::set_new_handler(klock::fail_for_memory);
   std::set_terminate(report_exception);
   klock::note_command_line(argc, argv);
-  klock::run_on_sufficient_stack([&] { return klock::run_cli(argc, argv); });
+  return klock::run_cli(argc, argv);
 }

@@ -39,13 +39,6 @@ bool continues_character(char byte) {
   return (static_cast<unsigned char>(byte) & 0xc0) == 0x80;
 }
 
-// The length of a character, from its first byte; 0: not a valid first byte.
-std::size_t length_after(unsigned char lead) {
-  if (lead < 0x80) return 1;
-  if (lead < 0xc2 || lead > 0xf4) return 0;
-  return lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-}
-
 bool is_mark(char32_t code) {
   const auto category = properties_of(code).category;
   return category == UTF8PROC_CATEGORY_MN || category == UTF8PROC_CATEGORY_MC ||
@@ -66,23 +59,14 @@ std::string composed(const std::string& text) {
 }  // namespace
 
 CodePoint decode_utf8(std::string_view text) {
-  const auto lead = static_cast<unsigned char>(text[0]);
-  const std::size_t length = length_after(lead);
-  if (length == 1) return {lead, 1};
-  if (length == 0 || text.size() < length) return {};
-  char32_t value = lead & (0xffU >> (length + 1));
-  for (std::size_t i = 1; i < length; ++i) {
-    if (!continues_character(text[i])) return {};
-    value = (value << 6) | (static_cast<unsigned char>(text[i]) & 0x3fU);
-  }
-  constexpr char32_t k_least[] = {0, 0, 0x80, 0x800, 0x10000};
-  const bool surrogate = value >= 0xd800 && value <= 0xdfff;
-  if (value < k_least[length] || surrogate || value > 0x10ffff) return {};
-  return {value, length};
+  utf8proc_int32_t code = 0;
+  const utf8proc_ssize_t length =
+      utf8proc_iterate(reinterpret_cast<const utf8proc_uint8_t*>(text.data()), std::ssize(text), &code);
+  return length > 0 ? CodePoint{static_cast<char32_t>(code), static_cast<std::size_t>(length)} : CodePoint{};
 }
 
 bool is_cut_off(std::string_view text) {
-  return text.size() < length_after(static_cast<unsigned char>(text[0])) &&
+  return std::ssize(text) < utf8proc_utf8class[static_cast<unsigned char>(text[0])] &&
          std::all_of(text.begin() + 1, text.end(), continues_character);
 }
 

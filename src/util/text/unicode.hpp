@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Decodes, normalises, measures and shortens text that is meant to be UTF-8, but may be invalid. Character
-// properties come from libutf8proc, which is not called for plain ASCII.
+// Decodes, normalises, measures and shortens text that is meant to be UTF-8, but may be invalid. The work
+// is done by libutf8proc.
 #pragma once
 
 #include <cstddef>

@@ -4,7 +4,6 @@
 #include <time.h>
 
 #include <array>
-#include <chrono>
 #include <cstdio>
 
 namespace klock {
@@ -24,29 +23,14 @@ bool has_four_digit_year(std::int64_t wall_ms) {
   return wall_ms >= 0 && wall_ms < k_year_10000_ms;
 }
 
-// Splits a time into its UTC date and time of day. gmtime_r() is not used, because it reads the file of the
-// local time zone.
-tm utc_parts(std::int64_t wall_ms) {
-  const std::chrono::sys_time<std::chrono::milliseconds> time{std::chrono::milliseconds(wall_ms)};
-  const auto day = std::chrono::floor<std::chrono::days>(time);
-  const std::chrono::year_month_day date(day);
-  const std::chrono::hh_mm_ss clock(time - day);
-  tm parts{};
-  parts.tm_year = static_cast<int>(date.year()) - 1900;
-  parts.tm_mon = static_cast<int>(static_cast<unsigned>(date.month())) - 1;
-  parts.tm_mday = static_cast<int>(static_cast<unsigned>(date.day()));
-  parts.tm_hour = static_cast<int>(clock.hours().count());
-  parts.tm_min = static_cast<int>(clock.minutes().count());
-  parts.tm_sec = static_cast<int>(clock.seconds().count());
-  return parts;
-}
-
 // Formats a UTC time. `part` is the fraction of the second, which is written with `digits` digits.
 std::string utc_text(std::int64_t wall_ms, std::int64_t part, int digits) {
-  if (!has_four_digit_year(wall_ms)) return {};
+  const auto seconds = static_cast<time_t>(wall_ms / 1000);
+  tm parts{};
+  if (!has_four_digit_year(wall_ms) || !::gmtime_r(&seconds, &parts)) return {};
   std::array<char, 32> fraction{};
   std::snprintf(fraction.data(), fraction.size(), ".%0*lldZ", digits, static_cast<long long>(part));
-  return date_text(utc_parts(wall_ms), 'T') + fraction.data();
+  return date_text(parts, 'T') + fraction.data();
 }
 
 }  // namespace

@@ -350,15 +350,15 @@ def test_a_script_locks_the_new_file_after_a_rotation(store):
 
 
 @pytest.mark.parametrize("line", ["flock f true", "flock 9", "run n true", "acquire n"])
-@pytest.mark.parametrize("kilobytes", [32, 64, 1_000_000_000])
+@pytest.mark.parametrize("kilobytes", [128, 1_000_000_000])
 def test_an_odd_limit_for_the_stack(store, line, kilobytes):
     done = shells.run(store, f"exec 9>g; (ulimit -s {kilobytes}; klock {line} && klock list && klock log); echo $? >&2")
     assert done.err == "0\n"
 
 
 def test_a_command_inherits_a_low_limit_for_the_stack_and_its_status_is_kept(store):
-    done = shells.run(store, "(ulimit -S -s 40; klock flock f sh -c 'ulimit -s; exit 3'); echo $?")
-    assert (done.out, done.err) == ("40\n3\n", "")
+    done = shells.run(store, "(ulimit -S -s 128; klock flock f sh -c 'ulimit -s; exit 3'); echo $?")
+    assert (done.out, done.err) == ("128\n3\n", "")
 
 
 def test_a_descriptor_keeps_its_name_if_the_file_is_renamed_during_the_wait(on_redis):

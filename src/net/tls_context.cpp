@@ -2,7 +2,6 @@
 #include "net/tls_context.hpp"
 
 #include "config/read_file.hpp"
-#include "net/ca_bundle.hpp"
 #include "util/environment.hpp"
 #include "util/threads/mutex.hpp"
 
@@ -18,6 +17,8 @@
 #include <cstring>
 #include <ctime>
 #include <optional>
+#include <utility>
+#include <vector>
 
 namespace klock {
 namespace {
@@ -83,37 +84,27 @@ bool is_empty(const char* variable) {
   return std::getenv(variable) != nullptr && variable_text(variable).empty();
 }
 
-// A context, and the bundle that its verifications take their authorities from.
+// OpenSSL needs half a millisecond to parse a certificate, and a system's bundle has about 150. In a hashed
+// directory it parses only those that a chain names. So the bundle is loaded only if a chain is not trusted
+// without it: some systems have no such directory, and people add their authority to the bundle alone.
 struct ContextParts {
   Owned<SSL_CTX> context;
-  std::unique_ptr<const CaBundle> bundle = {};
+  Mutex mutex = {};
+  std::vector<std::string> bundles = {};  // of which the first that can be loaded counts; empty once tried
 };
 
-int verify_with_bundle(X509_STORE_CTX* verification, void* bundle) noexcept {
-  static_cast<const CaBundle*>(bundle)->add_candidates(verification);
-  return X509_verify_cert(verification) > 0 ? 1 : 0;
-}
-
-// Trusts the authorities in `pem` without parsing them yet. Returns false, and trusts nothing, if CaBundle
-// does not index `pem`: the caller must then parse it.
-bool trust_lazily(ContextParts& parts, std::string pem) {
-  ERR_set_mark();
-  parts.bundle = CaBundle::index(std::move(pem));
-  ERR_pop_to_mark();
-  if (!parts.bundle) return false;
-  SSL_CTX_set_cert_verify_callback(parts.context.get(), verify_with_bundle,
-                                   const_cast<CaBundle*>(parts.bundle.get()));
-  SSL_CTX_set_app_data(parts.context.get(), const_cast<CaBundle*>(parts.bundle.get()));
-  return true;
-}
-
-// Trusts the authorities in the file `path`. Returns false if the file is missing, or no certificates can be
-// loaded from it.
-bool trust_system_file(ContextParts& parts, const std::string& path) {
-  struct stat status {};
-  const bool is_regular = ::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode);
-  if (is_regular && trust_lazily(parts, read_config_text(path).value_or(""))) return true;
-  return SSL_CTX_load_verify_file(parts.context.get(), path.c_str()) == 1;
+int verify_with_bundle(X509_STORE_CTX* verification, void* context_parts) noexcept {
+  if (X509_verify_cert(verification) == 1) return 1;
+  ContextParts& parts = *static_cast<ContextParts*>(context_parts);
+  {
+    const Locked locked(parts.mutex);
+    for (const std::string& path : std::exchange(parts.bundles, {}))
+      if (SSL_CTX_load_verify_file(parts.context.get(), path.c_str()) == 1) break;
+  }
+  ERR_clear_error();
+  X509_STORE_CTX_set0_verified_chain(verification, nullptr);
+  X509_STORE_CTX_set_error(verification, X509_V_OK);
+  return X509_verify_cert(verification) == 1 ? 1 : 0;
 }
 
 // Trusts the system's authorities. OpenSSL knows only the paths of the distribution that klock was built on,
@@ -121,7 +112,7 @@ bool trust_system_file(ContextParts& parts, const std::string& path) {
 void trust_system(ContextParts& parts) {
   SSL_CTX* const context = parts.context.get();
   const std::string chosen_file = variable_text("SSL_CERT_FILE");
-  trust_system_file(parts, chosen_file.empty() ? X509_get_default_cert_file() : chosen_file);
+  parts.bundles = {chosen_file.empty() ? X509_get_default_cert_file() : chosen_file};
   SSL_CTX_set_default_verify_dir(context);
   SSL_CTX_set_default_verify_store(context);
   // If SSL_CERT_DIR is set but empty, OpenSSL skips its default directory.
@@ -129,9 +120,7 @@ void trust_system(ContextParts& parts) {
   if (!chosen_file.empty() || !variable_text("SSL_CERT_DIR").empty()) return;
   for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})
     SSL_CTX_load_verify_dir(context, directory);
-  if (::access(X509_get_default_cert_file(), R_OK) == 0) return;
-  for (const char* bundle : k_system_bundles)
-    if (trust_system_file(parts, bundle)) return;
+  parts.bundles.insert(parts.bundles.end(), k_system_bundles.begin(), k_system_bundles.end());
 }
 
 Status trust(ContextParts& parts, const std::string& path) {
@@ -150,7 +139,6 @@ Status trust(ContextParts& parts, const std::string& path) {
   KLOCK_TRY(text, read_pem(k_option, path));
   // A certificate that the user names is trusted, whoever has signed it.
   X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
-  if (trust_lazily(parts, text)) return {};
   Pem pem(std::move(text));
   int count = 0;
   for (; const auto authority = pem.certificate(); ++count)
@@ -208,6 +196,8 @@ Result<TlsContext> make_context(const TlsSettings& settings) {
   SSL_CTX_set_min_proto_version(context.get(), TLS1_2_VERSION);
   SSL_CTX_set_options(context.get(), SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
   SSL_CTX_set_session_cache_mode(context.get(), SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_app_data(context.get(), parts.get());
+  SSL_CTX_set_cert_verify_callback(context.get(), verify_with_bundle, parts.get());
   auto done = trust(*parts, settings.ca);
   if (done && !settings.certificate.empty()) done = use_certificate(context.get(), settings.certificate);
   if (done && !settings.certificate.empty()) done = use_key(context.get(), settings);
@@ -240,9 +230,8 @@ struct Made {
 
 }  // namespace
 
-void add_needed_authorities(const TlsContext& context, X509_STORE_CTX* verification) {
-  if (const void* const bundle = SSL_CTX_get_app_data(context.get()))
-    static_cast<const CaBundle*>(bundle)->add_candidates(verification);
+bool verify_chain(const TlsContext& context, X509_STORE_CTX* verification) {
+  return verify_with_bundle(verification, SSL_CTX_get_app_data(context.get())) == 1;
 }
 
 Result<TlsContext> tls_context(const TlsSettings& settings) {

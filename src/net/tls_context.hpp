@@ -22,8 +22,8 @@ using TlsContext = std::shared_ptr<ssl_ctx_st>;
 // Errors: config (unreadable, no PEM, a key with a password, a key of another certificate), system.
 Result<TlsContext> tls_context(const TlsSettings& settings);
 
-// A context leaves the authorities of a large file unparsed. Call this before X509_verify_cert() on a chain
-// that did not come through one of the context's own handshakes.
-void add_needed_authorities(const TlsContext& context, x509_store_ctx_st* verification);
+// Like X509_verify_cert(), for a chain that did not come through one of the context's own handshakes. May
+// block while it reads the system's bundle of authorities.
+bool verify_chain(const TlsContext& context, x509_store_ctx_st* verification);
 
 }  // namespace klock

@@ -69,14 +69,14 @@ void TlsStream::expect_name() {
   if (!done) fail_for_memory();
 }
 
-// Called by OpenSSL for each certificate of the chain.
+// Called by OpenSSL for each certificate of the chain. A refused chain is verified once more, and may then
+// pass.
 int TlsStream::on_verify(int accepted, X509_STORE_CTX* checking) noexcept {
-  if (accepted == 1) return 1;
   auto* const ssl =
       static_cast<SSL*>(X509_STORE_CTX_get_ex_data(checking, SSL_get_ex_data_X509_STORE_CTX_idx()));
   auto* const self = static_cast<TlsStream*>(SSL_get_app_data(ssl));
-  self->refusal_ = refusal_of(checking, self->name_);
-  return 0;
+  self->refusal_ = accepted == 1 ? std::nullopt : std::optional(refusal_of(checking, self->name_));
+  return accepted;
 }
 
 Fault TlsStream::take_fault() {

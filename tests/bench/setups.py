@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Iterator
 
 from postgres import Postgres
-from support.certificates import Authority
+from support.certificates import Authority, openssl
 from support.servers import RedisServer
 from tools import HERE, Bench
 
@@ -27,12 +27,16 @@ def tls_server(bench: Bench) -> Iterator[tuple[RedisServer, str]]:
     authority.sign("server")
     bundle = place / "system.pem"
     bundle.write_bytes(pathlib.Path(ssl.get_default_verify_paths().cafile).read_bytes() + authority.ca.read_bytes())
+    # As after update-ca-certificates, the authority is both in the bundle and in a hashed directory.
+    (place / "certs").mkdir()
+    (place / "certs/own.pem").write_bytes(authority.ca.read_bytes())
+    openssl("rehash", place / "certs")
     server = RedisServer(place, tls=authority.options())
-    bench.env["SSL_CERT_FILE"] = str(bundle)
+    bench.env.update(SSL_CERT_FILE=str(bundle), SSL_CERT_DIR=f"{place}/certs:{ssl.get_default_verify_paths().capath}")
     try:
         yield server, str(authority.ca)
     finally:
-        del bench.env["SSL_CERT_FILE"]
+        del bench.env["SSL_CERT_FILE"], bench.env["SSL_CERT_DIR"]
         server.kill()
 
 

@@ -57,7 +57,7 @@ PLACES = {posixpath.normpath(posixpath.join(room, name)): (room, layer)
 ONLY_IN = {
     r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
-    r"openssl/": ["net/ca_bundle.cpp", "net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp",
+    r"openssl/": ["net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp",
                   "store/postgres/wire/library.cpp", "store/postgres/wire/tls_peer.cpp"],
     r"libpq|postgresql/": ["store/postgres/wire"],
     r"toml\+\+/": ["config/config_file.cpp"],

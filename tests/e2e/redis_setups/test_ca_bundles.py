@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""klock parses only the needed authorities of a large bundle. It must trust what OpenSSL trusts with the whole file."""
+"""klock loads the system's bundle only if a hashed directory is not enough. It must trust what OpenSSL trusts with both."""
 import datetime
+import os
 import pathlib
 import subprocess
 
@@ -76,6 +77,29 @@ def test_a_large_bundle_is_trusted_as_openssl_trusts_it(make_klock, make_redis, 
     for variable in "SSL_CERT_FILE", "KLOCK_TLS_CA":
         done = klock.run("run", "n", "true", env={variable: str(bundle)})
         assert done.status == (0 if is_accepted else 77), done.err
+
+
+def hashed_directory(made, tmp_path, name):
+    (tmp_path / "certs").mkdir()
+    (tmp_path / "certs/own.pem").write_text(joined(made, [name]))
+    openssl("rehash", tmp_path / "certs")
+    return str(tmp_path / "certs")
+
+
+def test_the_bundle_is_not_opened_if_a_hashed_directory_has_the_authority(make_klock, make_redis, made, tmp_path):
+    klock = klock_for(make_klock, make_redis, made, tmp_path, ["intermediate"])
+    os.mkfifo(tmp_path / "bundle.pem")  # Opening it would block.
+    env = {"SSL_CERT_DIR": hashed_directory(made, tmp_path, "root"), "SSL_CERT_FILE": str(tmp_path / "bundle.pem")}
+    assert klock.run("run", "n", "true", env=env).status == 0
+
+
+@pytest.mark.parametrize("stale", ["expired root", "namesake"])
+def test_a_stale_authority_in_a_hashed_directory_does_not_hide_that_of_the_bundle(make_klock, make_redis, made, tmp_path, stale):
+    klock = klock_for(make_klock, make_redis, made, tmp_path, ["intermediate"])
+    env = {"SSL_CERT_DIR": hashed_directory(made, tmp_path, stale)}
+    assert klock.run("run", "n", "true", env=env).status == 77
+    done = klock.run("run", "n", "true", env={**env, "SSL_CERT_FILE": str(made / "root.crt")})
+    assert (done.status, done.err) == (0, "")
 
 
 def test_a_named_certificate_in_a_large_bundle_needs_no_root(make_klock, make_redis, made, tmp_path):

@@ -48,8 +48,7 @@ Status verify_server(PGconn* connection, const TlsContext& context, std::string 
   if (name.size() > 1 && name.ends_with('.')) name.pop_back();  // certificates omit the final dot
 
   const Verification verification = start_verification(session, context.get());
-  add_needed_authorities(context, verification.get());
-  const bool is_trusted = X509_verify_cert(verification.get()) == 1;
+  const bool is_trusted = verify_chain(context, verification.get());
   const bool is_accepted = is_trusted && (name.empty() || is_for(certificate, name));
   ERR_clear_error();
   if (is_accepted) return {};

@@ -3,7 +3,6 @@
 
 #include "jobs/job_record.hpp"
 #include "lease/stored_json.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/split.hpp"
 #include "util/text/unicode.hpp"
 
@@ -19,7 +18,7 @@ constexpr std::size_t k_longest_failure_text = 1360;
 constexpr std::size_t k_longest_report_name = 255;
 
 std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
-  JsonText json;
+  JsonWriter json;
   json.add("report", k_report_format);
   json.add("id", report.id);
   json.add("user", report.user, k_longest_report_name);
@@ -38,7 +37,7 @@ std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
     json.add("end_ms", report.estimate->end_ms + offset_ms);
     json.add("until_ms", report.estimate->until_ms + offset_ms);
   }
-  return in_ascii(json.take()) + '\n';
+  return json.ascii_text() + '\n';
 }
 
 std::int64_t report_time(const StoredJson& json, const char* member) {
@@ -71,14 +70,14 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
   for (std::size_t longest = k_longest_failure_text;; longest /= 2) {
     std::string text = report_head(report, offset_ms);
     for (const ItemFailure& failure : report.failures) {
-      JsonText json;
+      JsonWriter json;
       json.add("item", job_field(shortened(failure.item, longest)));
       json.add("cause", job_field(shortened(failure.cause, longest)));
       json.add("lock", failure.lock.substr(batch.name.size() + 1));
       json.add("version", failure.key.substr(report.round.size()));
       json.add("time_ms", failure.time_ms + offset_ms);
       if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
-      text += in_ascii(json.take()) + '\n';
+      text += json.ascii_text() + '\n';
     }
     if (text.size() <= k_largest_report) return text;
   }

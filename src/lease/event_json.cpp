@@ -2,7 +2,6 @@
 #include "lease/event_json.hpp"
 
 #include "lease/stored_json.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/wall_time.hpp"
 
 namespace klock {
@@ -14,21 +13,21 @@ constexpr std::size_t k_longest_line = 100'000;  // more than any event takes, e
 class Line {
  public:
   void add(const char* member, std::string_view value) {
-    if (!value.empty()) text_.add(member, value, k_longest_member);
+    if (!value.empty()) json_.add(member, value, k_longest_member);
   }
   void add(const char* member, std::uint64_t value) {
-    if (value != 0) text_.add_unsigned(member, value);
+    if (value != 0) json_.add_unsigned(member, value);
   }
   void add(const char* member, const std::optional<Milliseconds>& value) {
-    if (value) text_.add(member, std::int64_t{value->count()});
+    if (value) json_.add(member, std::int64_t{value->count()});
   }
   void add_flag(const char* member, bool value) {
-    if (value) text_.add_flag(member, true);
+    if (value) json_.add_flag(member, true);
   }
-  std::string take() { return in_ascii(text_.take()); }
+  std::string text() const { return json_.ascii_text(); }
 
  private:
-  JsonText text_;
+  JsonWriter json_;
 };
 
 std::optional<Milliseconds> ms_of(const StoredJson& json, const char* member) {
@@ -64,7 +63,7 @@ std::string event_json(const Event& event, std::string_view store) {
     line.add("group", event.who.group);
     line.add_flag("has_result", event.who.has_result);
   }
-  return line.take();
+  return line.text();
 }
 
 std::optional<Event> parse_event(std::string_view line) {

@@ -7,6 +7,7 @@
 #define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
 #include <nlohmann/json.hpp>
 
+#include <algorithm>
 #include <utility>
 
 namespace klock {
@@ -17,6 +18,26 @@ constexpr std::size_t k_longest_text = 4096;
 // Most records of a lock are empty, and the parser is slow to reject an empty text.
 nlohmann::json parsed(std::string_view text) {
   return text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, false);
+}
+
+std::string dumped(const nlohmann::ordered_json& json, bool in_ascii = false) {
+  return json.dump(-1, ' ', in_ascii, nlohmann::ordered_json::error_handler_t::replace);
+}
+
+std::size_t escaped_size(std::string_view value) {
+  return dumped(value).size() - 2;  // without the quotes
+}
+
+std::string cut_to_escaped_size(std::string_view value, std::size_t limit) {
+  constexpr std::size_t k_longest_escape = 6;
+  constexpr std::string_view k_dots = "...";
+  if (value.size() <= limit / k_longest_escape || escaped_size(value) <= limit) return std::string(value);
+  if (limit < k_dots.size()) return {};
+  const std::size_t room = limit - k_dots.size();
+  value = first_bytes(value, room);
+  for (std::size_t size = escaped_size(value); size > room; size = escaped_size(value))
+    value = first_bytes(value, value.size() - std::max<std::size_t>((size - room) / k_longest_escape, 1));
+  return std::string(value).append(k_dots);
 }
 
 }  // namespace
@@ -64,6 +85,38 @@ ProcessInfo StoredJson::person() const {
           text("program"),    text("message"), text("origin"),
           text("command"),    text("group"),   flag("has_result"),
           flag("replaceable")};
+}
+
+JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>()) {}
+
+JsonWriter::~JsonWriter() = default;
+
+void JsonWriter::add(const char* member, std::string_view value, std::size_t limit) {
+  (*json_)[member] = cut_to_escaped_size(value, limit);
+}
+
+void JsonWriter::add(const char* member, std::int64_t value) {
+  (*json_)[member] = value;
+}
+
+void JsonWriter::add_unsigned(const char* member, std::uint64_t value) {
+  (*json_)[member] = value;
+}
+
+void JsonWriter::add_flag(const char* member, bool value) {
+  (*json_)[member] = value;
+}
+
+void JsonWriter::remove(const char* member) {
+  json_->erase(member);
+}
+
+std::string JsonWriter::text() const {
+  return dumped(*json_);
+}
+
+std::string JsonWriter::ascii_text() const {
+  return dumped(*json_, true);
 }
 
 }  // namespace klock

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Reads the JSON that stores keep; util/text/json_text.hpp writes it.
+// Reads and writes the flat JSON objects that stores keep. A pointer keeps the JSON library out of this
+// header: including the library adds five seconds to the compilation of each folder.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -32,9 +33,28 @@ class StoredJson {
   ProcessInfo person() const;
 
  private:
-  // A pointer keeps the JSON library out of this header: including the library adds five seconds to the
-  // compilation of each folder.
   const std::unique_ptr<const nlohmann::json> json_;
+};
+
+// Builds one object. The members keep the order in which they were first added, and the text has no spaces
+// between them: some readers only search it. Invalid UTF-8 becomes U+FFFD.
+class JsonWriter {
+ public:
+  JsonWriter();
+  ~JsonWriter();
+
+  // A value that would take more than `limit` bytes in text() is cut, and ends in three dots.
+  void add(const char* member, std::string_view value, std::size_t limit = SIZE_MAX);
+  void add(const char* member, std::int64_t value);
+  void add_unsigned(const char* member, std::uint64_t value);
+  void add_flag(const char* member, bool value);
+  void remove(const char* member);
+
+  std::string text() const;
+  std::string ascii_text() const;  // in printable ASCII, with other characters as \uNNNN
+
+ private:
+  const std::unique_ptr<nlohmann::ordered_json> json_;
 };
 
 }  // namespace klock

@@ -3,7 +3,6 @@
 
 #include "lease/stored_json.hpp"
 #include "util/text/digest.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/unicode.hpp"
 
 #include <algorithm>
@@ -31,7 +30,7 @@ Time time_of(const StoredJson& json, const char* member) {
   return Time(std::min(json.number(member), k_latest_us));
 }
 
-void add_person(JsonText& json, const ProcessInfo& who) {
+void add_person(JsonWriter& json, const ProcessInfo& who) {
   json.add("user", who.user);
   json.add("host", who.host);
   json.add("pid", who.pid);
@@ -51,7 +50,7 @@ std::string entry_id(const Token& token) {
 }
 
 std::string entry_text(const Entry& entry) {
-  JsonText json;
+  JsonWriter json;
   json.add("state", k_states.at(static_cast<std::size_t>(entry.state)));
   json.add("owner", k_owners.at(static_cast<std::size_t>(entry.owner)));
   json.add("name", entry.lock.name);
@@ -73,7 +72,7 @@ std::string entry_text(const Entry& entry) {
     json.add_flag("stop_released", entry.stop->released);
   }
   add_person(json, entry.who);
-  return in_ascii(json.take());
+  return json.ascii_text();
 }
 
 Entry parse_entry(std::string_view text) {
@@ -100,11 +99,11 @@ Entry parse_entry(std::string_view text) {
 }
 
 std::string header_text(const Header& header) {
-  JsonText json;
+  JsonWriter json;
   json.add_unsigned("fence", header.fence);
   json.add_unsigned("restorable", header.restorable);
   json.add("freed_us", header.freed.count());
-  return json.take();
+  return json.text();
 }
 
 Header parse_header(std::string_view text) {
@@ -114,10 +113,10 @@ Header parse_header(std::string_view text) {
 }
 
 std::string marker_text(const StoredMarker& marker) {
-  JsonText json;
+  JsonWriter json;
   json.add("since_us", marker.since.count());
   add_person(json, marker.who);
-  return in_ascii(json.take());
+  return json.ascii_text();
 }
 
 StoredMarker parse_marker(std::string_view text) {

@@ -4,7 +4,6 @@
 #include "lease/event_json.hpp"
 #include "lease/stored_json.hpp"
 #include "util/text/digest.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
@@ -63,9 +62,9 @@ std::string name_of_kind(std::size_t kind) {
   return std::string(event_name(static_cast<EventKind>(kind)));
 }
 
-void add_figures(JsonText& json, const GroupStatistics& figures) {
+void add_figures(JsonWriter& json, const GroupStatistics& figures) {
   for (std::size_t kind = 0; kind < figures.counts.size(); ++kind)
-    if (figures.counts.at(kind) != 0) json.add_unsigned(name_of_kind(kind), figures.counts.at(kind));
+    if (figures.counts.at(kind) != 0) json.add_unsigned(name_of_kind(kind).c_str(), figures.counts.at(kind));
   for (const auto& [name, member] : k_counters) json.add_unsigned(name, figures.*member);
   for (const auto& [name, member] : k_times) json.add(name, figures.*member);
   for (const auto& [name, member] : k_histograms)
@@ -86,13 +85,13 @@ GroupStatistics parse_figures(const StoredJson& json) {
 }  // namespace
 
 std::string counting_text(const Event& event) {
-  JsonText json;
+  JsonWriter json;
   json.add("group", group_of(event.lock.name, event.group));
   if (event.ttl) json.add("ttl_ms", std::int64_t{event.ttl->count()});
   if (event.unrenewed) json.add_flag("unrenewed", true);
   if (event.result != RunResult::none) json.add("result", result_name(event.result));
   if (event.result_only) json.add_flag("result_only", true);
-  return in_ascii(json.take());
+  return json.ascii_text();
 }
 
 std::optional<Event> parse_uncounted(std::string_view event, std::string_view counting) {
@@ -122,12 +121,12 @@ Summary::Summary(std::string_view text) {
 std::string Summary::text() const {
   std::string text;
   for (const auto& [name, group] : groups_) {
-    JsonText json;
+    JsonWriter json;
     json.add("group", name);
     json.add("used_ms", group.used_wall_ms);
     json.add_flag("regular", group.is_regular);
     add_figures(json, group.figures);
-    text += in_ascii(json.take()) + '\n';
+    text += json.ascii_text() + '\n';
   }
   for (const std::string& digest : turned_away_) text += digest + '\n';
   return text;

@@ -32,5 +32,38 @@ TEST(StoredJson, WhatIsNotAsItShouldBeIsUnknown) {
   EXPECT_EQ(StoredJson(R"({"text":")" + std::string(5000, 'm') + R"("})").text("text").size(), 4096u);
 }
 
+TEST(JsonWriter, MembersKeepTheirOrderAndHaveNoSpacesBetweenThem) {
+  JsonWriter json;
+  json.add("z", "first");
+  json.add("gone", "x");
+  json.add("m", std::int64_t{-1});
+  json.add_unsigned("b", UINT64_MAX);
+  json.add_flag("a", true);
+  json.add("z", "\xc3\xa9\xff\x7f\"");
+  json.remove("gone");
+  EXPECT_EQ(json.ascii_text(), R"({"z":"\u00e9\ufffd\u007f\"","m":-1,"b":18446744073709551615,"a":true})");
+  EXPECT_EQ(StoredJson(json.text()).text("z"), "\xc3\xa9\xef\xbf\xbd\x7f\"");
+}
+
+TEST(JsonWriter, AValueIsCutBetweenCharactersToFitItsLimitOnceEscaped) {
+  const std::size_t frame = std::string_view(R"({"v":""})").size();
+  for (const std::string piece : {"x", "\"", "\x01", "\xc3\xa9", "\xf0\x9f\x94\x92", "x\n\x02"})
+    for (std::size_t limit = 0; limit < 130; ++limit) {
+      std::string value;
+      for (int i = 0; i < 12; ++i) value += piece;
+      JsonWriter whole, limited;
+      whole.add("v", value);
+      limited.add("v", value, limit);
+      ASSERT_LE(limited.text().size(), frame + limit) << piece;
+      const std::string read = StoredJson(limited.text()).text("v");
+      if (whole.text().size() <= frame + limit) {
+        EXPECT_EQ(read, value);
+      } else if (limit >= 3) {
+        ASSERT_TRUE(read.ends_with("...")) << piece << limit;
+        EXPECT_TRUE(value.starts_with(read.substr(0, read.size() - 3))) << piece << limit;
+      }
+    }
+}
+
 }  // namespace
 }  // namespace klock

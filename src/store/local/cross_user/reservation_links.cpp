@@ -7,7 +7,6 @@
 #include "store/local/directory/cross_user_directory.hpp"
 #include "store/local/lockfile/records.hpp"
 #include "util/random.hpp"
-#include "util/text/json_text.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -27,19 +26,19 @@ constexpr Duration k_long_over = std::chrono::seconds(10);
 constexpr int k_most_needed_links = 8;
 
 std::string link_text(const PublicHold& reservation) {
-  JsonText text;
-  text.add("id", reservation.id);
-  text.add("mode", mode_name(reservation.mode));
-  text.add_unsigned("slot", reservation.slot);
-  text.add_unsigned("slots", reservation.slots);
-  text.add_unsigned("fence", reservation.fence);
-  text.add("since_ns", reservation.since.time_since_epoch().count());
-  text.add("until_ns", reservation.until->time_since_epoch().count());
-  text.add("boot_id", boot_id());
-  text.add("made_ms", wall_ms());
-  text.add_flag("cooldown", reservation.cooldown);
-  text.add("directory", reservation.directory, k_longest_link / 2);
-  return text.take();
+  JsonWriter json;
+  json.add("id", reservation.id);
+  json.add("mode", mode_name(reservation.mode));
+  json.add_unsigned("slot", reservation.slot);
+  json.add_unsigned("slots", reservation.slots);
+  json.add_unsigned("fence", reservation.fence);
+  json.add("since_ns", reservation.since.time_since_epoch().count());
+  json.add("until_ns", reservation.until->time_since_epoch().count());
+  json.add("boot_id", boot_id());
+  json.add("made_ms", wall_ms());
+  json.add_flag("cooldown", reservation.cooldown);
+  json.add("directory", reservation.directory, k_longest_link / 2);
+  return json.text();
 }
 
 bool is_id(const std::string& text) {

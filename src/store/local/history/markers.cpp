@@ -8,7 +8,6 @@
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/files/file_limit.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 
@@ -77,17 +76,17 @@ Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail de
 
 std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who) {
   const std::int64_t now = wall_ms();
-  JsonText text;
-  text.add("lock", lock_key, 1200);
-  text.add("key", once.key, 1200);
-  text.add("since_ms", now);
-  text.add("until_ms", now + std::chrono::ceil<Milliseconds>(once.keep).count());
-  text.add("user", who.user, 128);
-  text.add("host", who.host, 255);
-  text.add("pid", std::int64_t{who.pid});
-  text.add("program", who.program, 255);
-  text.add("message", who.message, 2000);
-  return text.take() + "\n";
+  JsonWriter json;
+  json.add("lock", lock_key, 1200);
+  json.add("key", once.key, 1200);
+  json.add("since_ms", now);
+  json.add("until_ms", now + std::chrono::ceil<Milliseconds>(once.keep).count());
+  json.add("user", who.user, 128);
+  json.add("host", who.host, 255);
+  json.add("pid", std::int64_t{who.pid});
+  json.add("program", who.program, 255);
+  json.add("message", who.message, 2000);
+  return json.text() + "\n";
 }
 
 // Writes and syncs a marker file. If `keep` is not zero, the file's date is set that far into the future, so

@@ -6,7 +6,6 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/lockfile/enospc_fallback.hpp"
 #include "util/text/digest.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/number.hpp"
 
 #include <unistd.h>
@@ -44,23 +43,17 @@ struct ProcessInfoLimits {
   std::size_t user, host, program, origin;
 };
 
-void add_process_info(JsonText& text, const ProcessInfo& who, const ProcessInfoLimits& limits) {
-  text.add("user", who.user, limits.user);
-  text.add("host", who.host, limits.host);
-  text.add("pid", std::int64_t{who.pid});
-  text.add("program", who.program, limits.program);
-  text.add("origin", who.origin, limits.origin);
+void add_process_info(JsonWriter& json, const ProcessInfo& who, const ProcessInfoLimits& limits) {
+  json.add("user", who.user, limits.user);
+  json.add("host", who.host, limits.host);
+  json.add("pid", std::int64_t{who.pid});
+  json.add("program", who.program, limits.program);
+  json.add("origin", who.origin, limits.origin);
+  if (!who.group.empty()) json.add("group", who.group);
 }
 
-// Adds the group only if the record then stays within `size` bytes.
-void add_group(JsonText& text, const ProcessInfo& who, std::size_t size) {
-  constexpr std::size_t k_frame = 16;
-  if (!who.group.empty() && text.size() + k_frame + who.group.size() < size)
-    text.add("group", who.group, size - k_frame - text.size());
-}
-
-void add_mode(JsonText& text, Mode mode) {
-  if (mode != Mode::exclusive) text.add("mode", mode_name(mode), 16);
+void add_mode(JsonWriter& json, Mode mode) {
+  if (mode != Mode::exclusive) json.add("mode", mode_name(mode));
 }
 
 std::optional<Milliseconds> elapsed_since(std::int64_t instant_ns) {
@@ -76,41 +69,44 @@ std::string read_record(const LockFile& file, off_t offset, std::size_t limit) {
 }
 
 std::string text_of(const StopRecord& record, std::size_t longest_reason) {
-  JsonText text;
-  text.add("id", record.id, 64);
-  text.add("by", record.request.by, 512);
-  text.add_flag("removed", record.removed);
-  if (record.request.released) text.add_flag("released", true);
-  text.add("reason", record.request.reason, longest_reason);
-  return text.take();
+  JsonWriter json;
+  json.add("id", record.id, 64);
+  json.add("by", record.request.by, 512);
+  json.add_flag("removed", record.removed);
+  if (record.request.released) json.add_flag("released", true);
+  json.add("reason", record.request.reason, longest_reason);
+  return json.text();
 }
 
 std::string text_of(const HoldRecord& record) {
-  JsonText text;
-  text.add("id", record.id, 64);
-  text.add("proof", record.proof, 64);
-  text.add("name", record.name, 600);
-  text.add("key", record.key, 1200);
-  if (record.prefix) text.add("prefix", *record.prefix, 200);
-  add_process_info(text, record.who, {128, 255, 255, 255});
-  text.add("since_ms", record.since_wall_ms);
-  text.add("acquired_ns", record.acquired_ns);
-  text.add_unsigned("fence", record.fence);
-  add_mode(text, record.mode);
-  if (record.slots != 0) text.add_unsigned("slots", record.slots);
+  JsonWriter json;
+  json.add("id", record.id, 64);
+  json.add("proof", record.proof, 64);
+  json.add("name", record.name, 600);
+  json.add("key", record.key, 1200);
+  if (record.prefix) json.add("prefix", *record.prefix, 200);
+  add_process_info(json, record.who, {128, 255, 255, 255});
+  json.add("since_ms", record.since_wall_ms);
+  json.add("acquired_ns", record.acquired_ns);
+  json.add_unsigned("fence", record.fence);
+  add_mode(json, record.mode);
+  if (record.slots != 0) json.add_unsigned("slots", record.slots);
   if (record.reserved_until_ns != 0) {
-    text.add("reserved_until_ns", record.reserved_until_ns);
-    if (record.detached) text.add_flag("detached", true);
-    text.add("boot_id", record.boot_id, 64);
+    json.add("reserved_until_ns", record.reserved_until_ns);
+    if (record.detached) json.add_flag("detached", true);
+    json.add("boot_id", record.boot_id, 64);
   }
-  if (record.reclaims) text.add_flag("reclaims", true);
-  if (record.left) text.add_flag("left", true);
-  if (record.who.has_result && !record.left) text.add_flag("has_result", true);
-  if (record.who.replaceable) text.add_flag("replaceable", true);
-  add_group(text, record.who, k_region - 100);
-  constexpr std::size_t k_frame = 20;  // room for the last member's name and quotes, and the NUL
-  text.add("message", record.who.message, k_region - k_frame - text.size());
-  return text.take();
+  if (record.reclaims) json.add_flag("reclaims", true);
+  if (record.left) json.add_flag("left", true);
+  if (record.who.has_result && !record.left) json.add_flag("has_result", true);
+  if (record.who.replaceable) json.add_flag("replaceable", true);
+  json.add("message", record.who.message);
+  if (std::string text = json.text(); text.size() < k_region) return text;
+  // The message gives way first. A group that is cut would be another group.
+  json.add("message", "");
+  if (json.text().size() >= k_region) json.remove("group");
+  json.add("message", record.who.message, k_region - 1 - json.text().size());
+  return json.text();
 }
 
 }  // namespace
@@ -201,18 +197,18 @@ std::uint64_t read_fence(const LockFile& file) {
 }
 
 Status write_wait(LockFile& file, const WaitRecord& record) {
-  JsonText text;
-  text.add("ticket", record.ticket);
-  text.add("since_ns", record.since_ns);
+  JsonWriter json;
+  json.add("ticket", record.ticket);
+  json.add("since_ns", record.since_ns);
   if (record.overtaken)
-    text.add_flag("overtaken", true);
+    json.add_flag("overtaken", true);
   else if (record.offered_ns > 0)
-    text.add("offered_ns", record.offered_ns);
-  text.add("process", record.process);
-  add_mode(text, record.mode);
-  add_process_info(text, record.who, {48, 80, 80, 100});
-  add_group(text, record.who, k_wait_size);
-  return file.write(wait_at(record.ticket), text.take());
+    json.add("offered_ns", record.offered_ns);
+  json.add("process", record.process);
+  add_mode(json, record.mode);
+  add_process_info(json, record.who, {48, 80, 80, 100});
+  if (json.text().size() >= k_wait_size) json.remove("group");
+  return file.write(wait_at(record.ticket), json.text());
 }
 
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {

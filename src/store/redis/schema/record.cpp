@@ -3,7 +3,6 @@
 
 #include "lease/stored_json.hpp"
 #include "store/redis/schema/foreign.hpp"
-#include "util/text/json_text.hpp"
 #include "util/text/number.hpp"
 #include "util/text/unicode.hpp"
 
@@ -97,7 +96,7 @@ Occupant foreign_occupant(const KeySnapshot& seen) {
 }  // namespace
 
 std::string details_json(const LockName& lock, const ProcessInfo& who, bool lacks_pubsub, Duration ttl) {
-  JsonText json;
+  JsonWriter json;
   json.add("name", lock.name);
   json.add("user", who.user);
   json.add("host", who.host);
@@ -112,7 +111,7 @@ std::string details_json(const LockName& lock, const ProcessInfo& who, bool lack
   if (!who.command.empty()) json.add("command", shortened(who.command, k_max_text));
   if (ttl > Duration::zero()) json.add("ttl", std::chrono::ceil<Milliseconds>(ttl).count());
   if (lacks_pubsub) json.add_flag("mute", true);
-  return json.take();
+  return json.text();
 }
 
 Details parse_details(std::string_view text) {
@@ -141,7 +140,7 @@ ModeText parse_mode(std::string_view text) {
 }
 
 std::string marker_json(const ProcessInfo& who, std::int64_t until_ms) {
-  JsonText json;
+  JsonWriter json;
   json.add("user", who.user);
   json.add("host", who.host);
   json.add("pid", who.pid);
@@ -149,7 +148,7 @@ std::string marker_json(const ProcessInfo& who, std::int64_t until_ms) {
   json.add("message", first_bytes(who.message, k_max_text));
   json.add("since_ms", wall_ms());
   if (until_ms != 0) json.add("until_ms", until_ms);
-  return json.take();
+  return json.text();
 }
 
 Marker parse_marker(std::string_view key, std::string_view text, std::int64_t pttl) {
@@ -166,11 +165,11 @@ std::optional<Pause> parse_pause(const Reply& value) {
 }
 
 std::string request_json(const StopRequest& request, std::string_view id) {
-  JsonText json;
+  JsonWriter json;
   json.add("by", first_bytes(request.by, k_max_text));
   json.add("id", id);
   json.add("reason", shortened(request.reason, k_max_text));
-  return json.take();
+  return json.text();
 }
 
 std::optional<StoredRequest> parse_request(std::string_view text) {

@@ -3,6 +3,7 @@
 // tests/e2e/local_store/test_cross_user_locks.py has real ones.
 #include "store/local/cross_user/cross_user_lock.hpp"
 
+#include "lease/stored_json.hpp"
 #include "proc/procfs.hpp"
 #include "store/local/cross_user/holder_tags.hpp"
 #include "store/local/cross_user/reservation_links.hpp"
@@ -10,7 +11,6 @@
 #include "support/local_fixture.hpp"
 #include "util/files/byte_locks.hpp"
 #include "util/text/digest.hpp"
-#include "util/text/json_text.hpp"
 
 #include <atomic>
 #include <filesystem>
@@ -108,13 +108,13 @@ TEST_F(CrossUserLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
 TEST_F(CrossUserLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
   const auto is_believed = [&](const std::string& boot, Duration begins_in) {
     const Instant since = BootClock::now() + begins_in;
-    JsonText text;
-    text.add("id", public_hold(1).id);
-    text.add("since_ns", since.time_since_epoch().count());
-    text.add("until_ns", (since + std::chrono::hours(1)).time_since_epoch().count());
-    text.add("boot_id", boot);
+    JsonWriter json;
+    json.add("id", public_hold(1).id);
+    json.add("since_ns", since.time_since_epoch().count());
+    json.add("until_ns", (since + std::chrono::hours(1)).time_since_epoch().count());
+    json.add("boot_id", boot);
     std::filesystem::remove(directory_ + "/x.held");
-    std::filesystem::create_symlink(text.take(), directory_ + "/x.held");
+    std::filesystem::create_symlink(json.text(), directory_ + "/x.held");
     return !ReservationLinks(open_cross_user_directory(AT_FDCWD, directory_, Want::existing), "x")
                 .read()
                 .empty();

@@ -97,8 +97,9 @@ class ShellAcquisition {
     claim_.detached = !is_kept(request_);
     claim_.reclaim = !claim_.detached && settings_.on_gone.value == OnGone::reclaim;
     claim_.for_script = true;
-    claim_.who = describe_self(request_.maintenance ? k_maintenance_program : shell_.program(),
-                               settings_.message.value);
+    claim_.who =
+        describe_self(request_.maintenance ? "maintenance" : shell_.program(), settings_.message.value);
+    claim_.who.maintenance = request_.maintenance.has_value();
     // The store shows the shell's pid, which is the one that an administrator should look for. A detached
     // hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();

@@ -135,11 +135,12 @@ class PauseChange {
   }
 
   Status pause_one(const SelectedJob& job) {
-    ProcessInfo who = job.by_pattern ? pausing_by_pattern(who_) : who_;
+    ProcessInfo who = who_;
+    who.by_pattern = job.by_pattern;
     KLOCK_TRY(earlier, job.by_pattern ? pause_of(job) : std::nullopt);
     const auto rest = earlier ? rest_of_pause(context_, job.lock, *earlier) : std::nullopt;
     const Milliseconds time = std::chrono::ceil<Milliseconds>(request_.time);
-    if (earlier && !is_by_pattern(*earlier)) {
+    if (earlier && !earlier->who.by_pattern) {
       if (!rest || *rest >= time) return {};
       who = earlier->who;
     }
@@ -185,7 +186,7 @@ class PauseChange {
     if (job.by_pattern) {
       KLOCK_TRY(pause, pause_of(job));
       if (!pause) return false;
-      if (!is_by_pattern(*pause)) {
+      if (!pause->who.by_pattern) {
         context_.tell(shown_job_name(job.lock.name), "stays " + describe_pause(*pause),
                       "resume it by its name");
         return true;

@@ -38,18 +38,17 @@ std::string fields_from_id(const Event& event, std::string_view reason, bool has
   return event.id + '\t' + job_field(reason) + '\t' + field_of_time(has_expect ? job.expect : std::nullopt) +
          '\t' + job_field(event.who.user) + '\t' + job_field(event.who.host) + '\t' +
          job_field(event.lock.key) + '\t' + (job.is_named ? "N" : "") + (job.is_reader ? "R" : "") +
-         (job.ends_late ? "L" : "");
+         (job.ends_late ? "L" : "") + (event.found_done ? "U" : "");
 }
 
-JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string_view id,
-                           std::string_view reason, std::string_view hold) {
+JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string_view id, bool found_done,
+                           std::string_view hold) {
   using Kind = JobLine::Kind;
   if (event == EventKind::waiting && id.ends_with(k_output_suffix)) return Kind::output;
   if (event == EventKind::waiting) return hold.empty() ? Kind::expectation : Kind::start;
   if (event == EventKind::acquired) return Kind::start;
   if (event == EventKind::paused) return Kind::pause;
-  const bool says_unless = reason == std::string_view(k_unless_reason).substr(0, k_longest_job_reason);
-  return event == EventKind::released && result.empty() && says_unless ? Kind::skip : Kind::end;
+  return event == EventKind::released && result.empty() && found_done ? Kind::skip : Kind::end;
 }
 
 }  // namespace
@@ -130,7 +129,9 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
   const auto when = time_in_field(time);
   const auto event = parse_event_name(name);
   if (!when || !event || key.empty()) return std::nullopt;
-  const JobLine::Kind kind = kind_of_line(*event, result, id, reason, hold);
+  const bool found_done =
+      flags.find('U') != flags.npos || reason == "the check of --unless says that the work";
+  const JobLine::Kind kind = kind_of_line(*event, result, id, found_done, hold);
   const RunResult told =
       result == result_name(RunResult::succeeded) ? RunResult::succeeded : RunResult::failed;
   return JobLine{

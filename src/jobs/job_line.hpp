@@ -13,7 +13,7 @@
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
 //   the output of a run                    waiting, with the id "ID.output" and the text in `reason`
 //   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
-//   a skip by --unless                     released, with no result and the start of k_unless_reason
+//   a skip by --unless                     released, with no result, and the flag U or a fixed reason
 #pragma once
 
 #include "lease/event.hpp"
@@ -23,9 +23,6 @@
 #include <vector>
 
 namespace klock {
-
-// The reason for the end of a hold after a skip by --unless. Its first 40 characters must not change.
-inline constexpr char k_unless_reason[] = "the check of --unless says that the work is done";
 
 // This bound on stored times, in milliseconds, keeps sums of untrusted times in range.
 inline constexpr std::int64_t k_latest_job_time = std::int64_t{1} << 47;

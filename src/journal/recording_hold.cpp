@@ -61,6 +61,7 @@ Event RecordingHold::end_event(EventKind kind) const {
   Event end = event(kind);
   end.held = elapsed_since(lease_->acquired_at);
   end.result = counted_result(result(), kind);
+  end.found_done = found_done_;
   end.reason = reason_;
   if (stop_request_ && kind == EventKind::forced) {
     end.by = stop_request_->by;
@@ -213,6 +214,7 @@ void RecordingHold::record_release(const ReleaseResult& released, bool unattende
 Result<ReleaseResult> RecordingHold::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   reason_ = end.reason;
   succeeded_ = end.succeeded;
+  found_done_ = end.found_done;
   if (end.kind == EventKind::lost) {
     auto released = inner_->release(end, deadline, interrupt);
     stop_request_.reset();

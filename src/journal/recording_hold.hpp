@@ -66,6 +66,7 @@ class RecordingHold final : public Hold {
   std::optional<EventKind> end_of_run_;  // the end that the job's record has
   std::string reason_;
   bool succeeded_ = false;
+  bool found_done_ = false;
 };
 
 }  // namespace klock

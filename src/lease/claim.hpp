@@ -37,10 +37,9 @@ struct ProcessInfo {
   // ends its hold, or finds that the hold has ended.
   bool has_result = false;
   bool replaceable = false;  // the run was started with --replace, so a newer such run may stop it
+  bool maintenance = false;  // the hold is of `acquire --for`; its pid is 0
+  bool by_pattern = false;   // only for the sender of a pause: it has selected the job by a pattern
 };
-
-// ProcessInfo::program of a hold of `acquire --for`.
-inline constexpr char k_maintenance_program[] = "maintenance";
 
 // The secret that identifies a hold as ours. It is made before the first byte is sent, so that a retry after
 // a lost reply recognises its own success.

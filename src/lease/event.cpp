@@ -7,6 +7,8 @@
 namespace klock {
 namespace {
 
+constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
+
 struct Named {
   EventKind kind;
   std::string_view name;
@@ -44,6 +46,16 @@ std::optional<EventKind> parse_event_name(std::string_view name) {
       std::find_if(k_names.begin(), k_names.end(), [&](const Named& named) { return named.name == name; });
   if (found == k_names.end()) return std::nullopt;
   return found->kind;
+}
+
+void Event::set_unstopped(const std::string& work) {
+  unstopped = work;
+  reason = std::string(k_incomplete_stop) + work;
+}
+
+void Event::read_unstopped(const std::optional<std::string>& field) {
+  const bool says_so = kind == EventKind::stop_requested && reason.starts_with(k_incomplete_stop);
+  unstopped = field.value_or(says_so ? reason.substr(k_incomplete_stop.size()) : "");
 }
 
 void EventPage::sort_by_time() {

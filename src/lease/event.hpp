@@ -45,10 +45,6 @@ constexpr bool is_counted(EventKind kind) {
 std::string_view event_name(EventKind kind);
 std::optional<EventKind> parse_event_name(std::string_view name);
 
-// With these words begins the reason of a stop_requested if a part of the work may outlive the hold. Other
-// hosts read them.
-inline constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
-
 constexpr bool ends_hold(EventKind kind) {
   return kind == EventKind::released || kind == EventKind::forced || kind == EventKind::lost ||
          kind == EventKind::expired;
@@ -77,11 +73,14 @@ struct Event {
   std::optional<Milliseconds> late = {};
   std::string by = {};  // who has forced the release or sent the stop request
   std::string reason = {};
+  // For stop_requested: if the stop was incomplete, describes the work that may outlive the hold.
+  std::string unstopped = {};
   // The members from here on are used only by the statistics and the records of jobs, and are not logged.
   std::string group = {};                // the group that the user chose (Claim::group)
   std::optional<Milliseconds> ttl = {};  // for `acquired`: the lease's length, if there is one
   bool unrenewed = false;                // the hold is detached: nobody renews it
   RunResult result = RunResult::none;
+  bool found_done = false;  // see HoldEnd
   // If true, the statistics count only `result`, because the end of the hold is yet to come or has been
   // counted already.
   bool result_only = false;
@@ -89,6 +88,10 @@ struct Event {
   bool job_only = false;  // a store without Capabilities::logs_events only adds the event to the job's record
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
+  // Sets `unstopped`, and the reason that klock-events(7) promises for it.
+  void set_unstopped(const std::string& work);
+  // Sets `unstopped` to its stored field. A stored event without the field tells it by its reason.
+  void read_unstopped(const std::optional<std::string>& field);
 };
 
 // Identifies the hold of an event. The id alone is not enough, because a run has the same id for all its

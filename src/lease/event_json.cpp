@@ -13,13 +13,16 @@ constexpr std::size_t k_longest_line = 100'000;  // more than any event takes, e
 class Line {
  public:
   void add(const char* member, std::string_view value) {
-    if (!value.empty()) json_.add(member, value, k_longest_member);
+    if (!value.empty()) add_even_if_empty(member, value);
   }
   void add(const char* member, std::uint64_t value) {
     if (value != 0) json_.add_unsigned(member, value);
   }
   void add(const char* member, const std::optional<Milliseconds>& value) {
     if (value) json_.add(member, std::int64_t{value->count()});
+  }
+  void add_even_if_empty(const char* member, std::string_view value) {
+    json_.add(member, value, k_longest_member);
   }
   void add_flag(const char* member, bool value) {
     if (value) json_.add_flag(member, true);
@@ -59,6 +62,7 @@ std::string event_json(const Event& event, std::string_view store) {
   line.add("late_ms", event.late);
   line.add("by", event.by);
   line.add("reason", event.reason);
+  if (event.kind == EventKind::stop_requested) line.add_even_if_empty("unstopped", event.unstopped);
   if (event.kind == EventKind::acquired) {
     line.add("group", event.who.group);
     line.add_flag("has_result", event.who.has_result);
@@ -86,6 +90,7 @@ std::optional<Event> parse_event(std::string_view line) {
   event.late = ms_of(json, "late_ms");
   event.by = json.text("by");
   event.reason = json.text("reason");
+  event.read_unstopped(json.has("unstopped") ? std::optional(json.text("unstopped")) : std::nullopt);
   return event;
 }
 

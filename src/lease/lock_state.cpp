@@ -6,17 +6,6 @@
 
 namespace klock {
 
-constexpr std::string_view k_pattern_program = "pattern";  // a stored format
-
-ProcessInfo pausing_by_pattern(ProcessInfo who) {
-  who.program = k_pattern_program;
-  return who;
-}
-
-bool is_by_pattern(const Pause& pause) {
-  return pause.who.program == k_pattern_program;
-}
-
 std::vector<std::pair<const LockState*, const Waiter*>> distinct_waiters(
     const std::vector<LockState>& states) {
   std::vector<std::pair<const LockState*, const Waiter*>> found;

@@ -19,6 +19,9 @@ struct StopRequest {
   std::string by;  // user@host
   std::string reason;
   bool released = false;  // the sender has the hold's token, so this is a normal release and not a forced one
+  bool replaces = false;  // the sender is a newer run with --replace
+
+  bool is_replacement() const { return replaces && !released; }
 };
 
 struct Holder {
@@ -86,10 +89,6 @@ struct Marker {
 using Pause = Marker;
 inline constexpr char k_pause_key[] = " pause";
 inline constexpr char k_paused_reason[] = "it is paused";  // for the log
-
-// Returns the Pause::who for a pause that `who` makes by a pattern. is_by_pattern() recognises that pause.
-ProcessInfo pausing_by_pattern(ProcessInfo who);
-bool is_by_pattern(const Pause& pause);
 
 // A snapshot; it may be out of date when it arrives.
 struct LockState {

@@ -2,6 +2,7 @@
 #include "lease/stored_json.hpp"
 
 #include "util/fatal.hpp"
+#include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
 
 #define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
@@ -18,6 +19,12 @@ constexpr std::size_t k_longest_text = 4096;
 // Most records of a lock are empty, and the parser is slow to reject an empty text.
 nlohmann::json parsed(std::string_view text) {
   return text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, false);
+}
+
+bool is_reason_of_replacement(const std::string& reason) {
+  std::string form = "replaced by ?*@?* pid [1-9]* (*), id ";
+  for (std::size_t i = 0; i < Token::k_id_size; ++i) form += "[0-9a-f]";
+  return matches_pattern(reason, form);
 }
 
 std::string dumped(const nlohmann::ordered_json& json, bool in_ascii = false) {
@@ -81,10 +88,23 @@ Mode StoredJson::mode(const char* member) const {
 
 ProcessInfo StoredJson::person() const {
   const std::int64_t pid = number("pid");
-  return {text("user"),       text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
-          text("program"),    text("message"), text("origin"),
-          text("command"),    text("group"),   flag("has_result"),
-          flag("replaceable")};
+  ProcessInfo who{
+      text("user"),       text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
+      text("program"),    text("message"), text("origin"),
+      text("command"),    text("group"),   flag("has_result"),
+      flag("replaceable")};
+  who.maintenance = has("maintenance") ? flag("maintenance") : who.pid == 0 && who.program == "maintenance";
+  who.by_pattern = flag("by_pattern") || who.program == "pattern";
+  return who;
+}
+
+StopRequest StoredJson::stop_request(const std::string& prefix) const {
+  StopRequest request{text((prefix + "by").c_str()), text((prefix + "reason").c_str()),
+                      flag((prefix + "released").c_str())};
+  const std::string replaces = prefix + "replaces";
+  request.replaces =
+      has(replaces.c_str()) ? flag(replaces.c_str()) : is_reason_of_replacement(request.reason);
+  return request;
 }
 
 JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>()) {}
@@ -105,6 +125,20 @@ void JsonWriter::add_unsigned(const char* member, std::uint64_t value) {
 
 void JsonWriter::add_flag(const char* member, bool value) {
   (*json_)[member] = value;
+}
+
+void JsonWriter::add_person(const ProcessInfo& who) {
+  add("user", who.user, 128);
+  add("host", who.host, 255);
+  add("pid", std::int64_t{who.pid});
+  add("program", who.program, 255);
+  if (who.by_pattern) add_flag("by_pattern", true);
+}
+
+void JsonWriter::add_flags(const ProcessInfo& who) {
+  if (who.has_result) add_flag("has_result", true);
+  if (who.replaceable) add_flag("replaceable", true);
+  if (who.pid == 0) add_flag("maintenance", who.maintenance);  // also if false, or the wording would decide
 }
 
 void JsonWriter::remove(const char* member) {

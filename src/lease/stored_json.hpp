@@ -3,7 +3,7 @@
 // header: including the library adds five seconds to the compilation of each folder.
 #pragma once
 
-#include "lease/claim.hpp"
+#include "lease/lock_state.hpp"
 
 #include <nlohmann/json_fwd.hpp>
 
@@ -29,8 +29,10 @@ class StoredJson {
   bool flag(const char* member) const;
   Mode mode(const char* member) const;  // exclusive unless the member says shared or slots
 
-  // Reads the members that are named like the fields of ProcessInfo.
+  // These read the members that are named like the fields; for a StopRequest, after `prefix`. Stored data may
+  // lack `maintenance`, `by_pattern` or `replaces`, and tell that fact by its wording. It is converted here.
   ProcessInfo person() const;
+  StopRequest stop_request(const std::string& prefix = {}) const;
 
  private:
   const std::unique_ptr<const nlohmann::json> json_;
@@ -48,6 +50,8 @@ class JsonWriter {
   void add(const char* member, std::int64_t value);
   void add_unsigned(const char* member, std::uint64_t value);
   void add_flag(const char* member, bool value);
+  void add_person(const ProcessInfo& who);  // user, host, pid, program and by_pattern
+  void add_flags(const ProcessInfo& who);   // has_result, replaceable and maintenance
   void remove(const char* member);
 
   std::string text() const;

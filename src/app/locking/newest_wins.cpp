@@ -5,7 +5,6 @@
 #include "holder/hold_label.hpp"
 #include "output/escape.hpp"
 #include "util/text/number.hpp"
-#include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
 
 #include <algorithm>
@@ -19,7 +18,6 @@ constexpr Duration k_newest_poll = Milliseconds(500);
 // For this long even an offline waiter polls, as the runs ahead may be older ones that are about to leave.
 constexpr Duration k_burst_time = std::chrono::seconds(2);
 constexpr Duration k_usual_answer_time = Milliseconds(500);
-constexpr std::string_view k_replaced_by = "replaced by ";
 
 // A request is stored as its number, a space and its description. The number has a fixed width, so that texts
 // compare like their numbers. The description has the run's id, so no two runs have the same text.
@@ -218,10 +216,11 @@ Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
   if (state.holders.empty() || state.pause) return {};
   KLOCK_CHECK(check(deadline, interrupt));
   if (superseded_) return {};
-  const EvictionRequest request{claim_.lock,
-                                {who_am_i(), std::string(k_replaced_by) + describe_us()},
-                                EvictionRequest::How::ask,
-                                deadline - BootClock::now()};
+  const EvictionRequest request{
+      claim_.lock,
+      {.by = who_am_i(), .reason = "replaced by " + describe_us(), .replaces = true},
+      EvictionRequest::How::ask,
+      deadline - BootClock::now()};
   for (const auto& result : context_.store->evict(request, state.holders)) KLOCK_CHECK(result);
   return {};
 }
@@ -231,12 +230,6 @@ Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
 void NewestWins::warn_once(const Status& replaced) {
   if (replaced || is_transient(replaced.error().kind) || std::exchange(has_warned_, true)) return;
   context_.tell(claim_.lock.as_typed(), "cannot stop the holder: " + replaced.error().what, "waiting for it");
-}
-
-bool is_replacement(const StopRequest& request) {
-  std::string form = std::string(k_replaced_by) + "?*@?* pid [1-9]* (*), id ";
-  for (std::size_t i = 0; i < Token::k_id_size; ++i) form += "[0-9a-f]";
-  return !request.released && matches_pattern(request.reason, form);
 }
 
 }  // namespace klock

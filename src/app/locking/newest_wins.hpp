@@ -67,8 +67,4 @@ class NewestWins {
   std::optional<std::string> superseded_;
 };
 
-// Whether a run with --replace has sent `request`. Every release says so only by the form of the reason:
-// "replaced by USER@HOST pid PID (PROGRAM), id ID".
-bool is_replacement(const StopRequest& request);
-
 }  // namespace klock

@@ -18,8 +18,7 @@ constexpr Duration k_least_overdue_pause = std::chrono::milliseconds(100);
 // a pid nor a program counts as maintenance, because the local store does not show the program of another
 // user's hold.
 bool has_planned_end(const Holder& holder) {
-  const std::string& program = holder.who.program;
-  return holder.cooldown || (holder.who.pid == 0 && (program == k_maintenance_program || program.empty()));
+  return holder.cooldown || holder.who.maintenance || (holder.who.pid == 0 && holder.who.program.empty());
 }
 
 // Whether `holder` keeps out a claim in `mode`. The answer is yes in all cases but one: a reader does not

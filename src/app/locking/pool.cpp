@@ -51,8 +51,7 @@ bool has_long_queue(const LockState& state) {
 
 // An item that is out of service is nobody's to share, even if our caller has its token.
 bool is_out_of_service(const LockState& state) {
-  return !state.holders.empty() && state.holders.front().who.pid == 0 &&
-         state.holders.front().who.program == k_maintenance_program;
+  return !state.holders.empty() && state.holders.front().who.maintenance;
 }
 
 }  // namespace

@@ -2,7 +2,6 @@
 #include "app/run/run_outcome.hpp"
 
 #include "app/locking/lease_advice.hpp"
-#include "app/locking/newest_wins.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/values/duration.hpp"
 #include "output/escape.hpp"
@@ -108,7 +107,7 @@ bool RunOutcome::decide_loss(const CommandOutcome& end, bool forced, const Setti
   const std::string stop_text = !ran                             ? "; " + who + " was not started"
                                 : end.stopped != StopCause::none ? "; " + stopped + since
                                                                  : "";
-  if (forced && is_replacement(*end.stop_request)) {
+  if (forced && end.stop_request->is_replacement()) {
     const std::string by = escape_text(end.stop_request->reason);
     return settle_as(Outcome::forced, k_exit_lost, by, by + stop_text, {});
   }

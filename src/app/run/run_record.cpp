@@ -9,11 +9,13 @@
 namespace klock {
 namespace {
 
-std::string end_line(const Run& run, EventKind kind, RunResult result, std::string reason) {
+std::string end_line(const Run& run, EventKind kind, RunResult result, std::string reason,
+                     bool found_done = false) {
   Event end = event_of(kind, run.plan.claims.front());
   end.held = Milliseconds(run.outcome.report.held_ms);
   end.result = result;
   end.reason = std::move(reason);
+  end.found_done = found_done;
   return job_line(end);
 }
 
@@ -42,10 +44,8 @@ std::string text_of_failure(const Run& run, const Work& work) {
 std::string line_of_work(const Run& run, const Work& work) {
   const RunReport& report = run.outcome.report;
   if (work.end.exec_error) return line_of_failed_start(run);
-  if (report.outcome == Outcome::skipped)
-    return end_line(run, EventKind::released, RunResult::none, k_unless_reason);
-  if (report.outcome == Outcome::interrupted || !work.has_result)
-    return end_line(run, EventKind::released, RunResult::none, {});
+  if (report.outcome == Outcome::skipped || report.outcome == Outcome::interrupted || !work.has_result)
+    return end_line(run, EventKind::released, RunResult::none, {}, report.outcome == Outcome::skipped);
   const EventKind kind = report.outcome == Outcome::forced ? EventKind::forced
                          : report.outcome == Outcome::lost ? EventKind::lost
                                                            : EventKind::released;

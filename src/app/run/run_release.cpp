@@ -2,7 +2,6 @@
 // The step of a run that releases its locks.
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/locking/newest_wins.hpp"
 #include "app/locking/release_rounds.hpp"
 #include "app/locking/repeated_release.hpp"
 #include "app/marks/late_marker.hpp"
@@ -202,7 +201,7 @@ void excuse_if_replaced(LockSet& locks, CommandOutcome& outcome, Interrupt inter
       outcome.record_stop_request(lock.name, *held->stop);
   }
   const bool failed_by_itself = outcome.stopped == StopCause::none && outcome.wait_status != 0;
-  if (outcome.stop_request && is_replacement(*outcome.stop_request) && !failed_by_itself)
+  if (outcome.stop_request && outcome.stop_request->is_replacement() && !failed_by_itself)
     static_cast<void>(locks.set_command_started(false));
 }
 
@@ -231,10 +230,10 @@ void release_locks(Run& run, Work& work) {
   const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
   const bool completed = work.may_mark && !work.answer && outcome.wait_status == 0 &&
                          outcome.stopped == StopCause::none && outcome.lost.empty();
+  const bool found_done = work.answer == Answer::work_is_done;
   const std::string reason =
-      work.answer == Answer::work_is_done
-          ? k_unless_reason
-          : describe_end(outcome) + (outcome.survivor.empty() ? "" : "; " + outcome.survivor);
+      found_done ? "the check of --unless says that the work is done"
+                 : describe_end(outcome) + (outcome.survivor.empty() ? "" : "; " + outcome.survivor);
   // NAME is released last, because its marker of --once must not be written if another lock turns out to be
   // lost.
   std::vector<HeldLock*> order{&locks.first()};
@@ -249,7 +248,8 @@ void release_locks(Run& run, Work& work) {
     const HoldEnd how{.kind = EventKind::released,
                       .reason = reason,
                       .succeeded = !any_lost && result_of(outcome) == RunResult::succeeded,
-                      .write_marker = !any_lost && completed && run.request.once && locks.is_first(lock)};
+                      .write_marker = !any_lost && completed && run.request.once && locks.is_first(lock),
+                      .found_done = found_done};
     const auto end = release.release(lock, how, outcome, until);
     if (!end) return false;
     all_free &= end == Release::End::free;

@@ -114,8 +114,7 @@ void HoldWatch::read_log() {
     if (event.lock.key != lock_.key || !by_id.contains(event.id)) continue;
     WatchedHold& hold = *by_id.at(event.id);
     if (ends_hold(event.kind)) hold.end = event;
-    if (event.kind == EventKind::stop_requested && event.reason.starts_with(k_incomplete_stop))
-      hold.warning = event;
+    if (!event.unstopped.empty()) hold.warning = event;
   }
 }
 

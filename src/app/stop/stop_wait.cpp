@@ -49,11 +49,10 @@ class StopWait {
   void tell_end(const WatchedHold& hold) {
     const Holder& holder = hold.holder;
     if (hold.warning)
-      return stop_.tell(
-          holder,
-          "the hold has ended, but " + escape_text(hold.warning->reason.substr(k_incomplete_stop.size())),
-          hold.warning->who.host.empty() ? "check the hosts to which the job has passed its token"
-                                         : "check that process on " + escape_text(hold.warning->who.host));
+      return stop_.tell(holder, "the hold has ended, but " + escape_text(hold.warning->unstopped),
+                        hold.warning->who.host.empty()
+                            ? "check the hosts to which the job has passed its token"
+                            : "check that process on " + escape_text(hold.warning->who.host));
     const auto doubt = watch_.doubt_about(hold);
     if (!doubt)
       return stop_.tell(holder, "the hold has ended",
@@ -103,7 +102,7 @@ void log_incomplete_stop(LockStore& store, const Claim& claim, const Lease& leas
   Event event = event_of(EventKind::stop_requested, claim);
   if (!lease.joined_id.empty()) event.id = lease.joined_id;
   event.by = request.by;
-  event.reason = std::string(k_incomplete_stop) + warning;
+  event.set_unstopped(warning);
   static_cast<void>(store.history().record(event, BootClock::now() + k_incomplete_stop_time, {}));
 }
 

@@ -319,6 +319,7 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
                            .mode = mode,
                            .details = details,
                            .reason = reason,
+                           .unstopped = event.unstopped,
                            .waited = ""};
   Client client(topology_, keys.key);
   auto logged = client.call(script_call(note, keys.own(), keys.common()), deadline, interrupt);

@@ -212,8 +212,7 @@ void Draft::sweep() {
       Event& event = log(EventKind::stop_requested, *entry);
       event.id = parent->public_id;
       event.by = parent->stop->by;
-      event.reason = std::string(k_incomplete_stop) +
-                     "a run that had joined it has not answered, and its work may still run";
+      event.set_unstopped("a run that had joined it has not answered, and its work may still run");
     }
     erase(*entry);
   }

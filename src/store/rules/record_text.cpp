@@ -30,15 +30,11 @@ Time time_of(const StoredJson& json, const char* member) {
   return Time(std::min(json.number(member), k_latest_us));
 }
 
-void add_person(JsonWriter& json, const ProcessInfo& who) {
-  json.add("user", who.user);
-  json.add("host", who.host);
-  json.add("pid", who.pid);
-  json.add("program", who.program);
+void add_process_info(JsonWriter& json, const ProcessInfo& who) {
+  json.add_person(who);
   json.add("origin", who.origin);
   json.add("group", who.group);
-  if (who.has_result) json.add_flag("has_result", true);
-  if (who.replaceable) json.add_flag("replaceable", true);
+  json.add_flags(who);
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_longest_text));
   if (!who.command.empty()) json.add("command", shortened(who.command, k_longest_text));
 }
@@ -70,8 +66,9 @@ std::string entry_text(const Entry& entry) {
     json.add("stop_by", entry.stop->by);
     json.add("stop_reason", first_bytes(entry.stop->reason, k_longest_text));
     json.add_flag("stop_released", entry.stop->released);
+    json.add_flag("stop_replaces", entry.stop->replaces);
   }
-  add_person(json, entry.who);
+  add_process_info(json, entry.who);
   return json.ascii_text();
 }
 
@@ -93,8 +90,7 @@ Entry parse_entry(std::string_view text) {
   entry.ticket = time_of(json, "ticket");
   entry.asleep = json.flag("asleep");
   entry.passed = json.flag("passed");
-  if (json.has("stop_by"))
-    entry.stop = StopRequest{json.text("stop_by"), json.text("stop_reason"), json.flag("stop_released")};
+  if (json.has("stop_by")) entry.stop = json.stop_request("stop_");
   return entry;
 }
 
@@ -115,7 +111,7 @@ Header parse_header(std::string_view text) {
 std::string marker_text(const StoredMarker& marker) {
   JsonWriter json;
   json.add("since_us", marker.since.count());
-  add_person(json, marker.who);
+  add_process_info(json, marker.who);
   return json.ascii_text();
 }
 

@@ -93,6 +93,7 @@ class ReleaseRule {
     if (result != RunResult::none || claim_.job) {
       Event& event = draft_.log_end(kind, hold, result);
       event.result_only = true;
+      event.found_done = end_.found_done;
       event.reason = end_.reason;
     }
     if (claim_.by_token) draft_.wake_holders(hold);
@@ -116,6 +117,7 @@ class ReleaseRule {
     if (kind == EventKind::forced) logged.stop = reply_.result.stop;
     Event& event = draft_.log_end(kind, logged, result);
     if (event.reason.empty()) event.reason = reason;
+    event.found_done = end_.found_done;
     if (claim_.by_token) return end_for_others(draft_, hold);
     if (kind != EventKind::forced && hold.min_hold > Time() && hold.since + hold.min_hold > draft_.now()) {
       hold.state = State::cooldown;

@@ -158,7 +158,8 @@ def test_any_other_holder_is_waited_for(anywhere, held, wanted):
 
 
 @with_a_queue
-@pytest.mark.parametrize("reason", ["replaced by the new importer", "replaced by ann@db1 pid 1 (job), id 0123456789ab, as agreed"])
+@pytest.mark.parametrize("reason", ["replaced by ann@db1 pid 1 (job), id 0123456789ab", "replaced by the new importer",
+                                    "replaced by ann@db1 pid 1 (job), id 0123456789ab, as agreed"])
 def test_a_reason_does_not_make_a_forced_release_a_replacement(anywhere, reason):
     holder = anywhere.hold("n", "--replace")
     assert anywhere.admin.run("force-release", "--yes", "--reason", reason, "n").status == 0

@@ -124,7 +124,7 @@ class JobHistory {
     run->end_ms = stored_.now_ms;
     Event event = event_of(EventKind::released, run->claim);
     if (run->fate == RunFate::skipped)
-      event.reason = k_unless_reason;
+      event.found_done = true;
     else
       event.result = run->fate == RunFate::failed ? RunResult::failed : RunResult::succeeded;
     write(job_line(event));

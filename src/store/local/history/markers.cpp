@@ -81,10 +81,7 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Proc
   json.add("key", once.key, 1200);
   json.add("since_ms", now);
   json.add("until_ms", now + std::chrono::ceil<Milliseconds>(once.keep).count());
-  json.add("user", who.user, 128);
-  json.add("host", who.host, 255);
-  json.add("pid", std::int64_t{who.pid});
-  json.add("program", who.program, 255);
+  json.add_person(who);
   json.add("message", who.message, 2000);
   return json.text() + "\n";
 }

@@ -74,6 +74,7 @@ std::string text_of(const StopRecord& record, std::size_t longest_reason) {
   json.add("by", record.request.by, 512);
   json.add_flag("removed", record.removed);
   if (record.request.released) json.add_flag("released", true);
+  json.add_flag("replaces", record.request.replaces);
   json.add("reason", record.request.reason, longest_reason);
   return json.text();
 }
@@ -98,8 +99,8 @@ std::string text_of(const HoldRecord& record) {
   }
   if (record.reclaims) json.add_flag("reclaims", true);
   if (record.left) json.add_flag("left", true);
-  if (record.who.has_result && !record.left) json.add_flag("has_result", true);
-  if (record.who.replaceable) json.add_flag("replaceable", true);
+  json.add_flags(record.who);
+  if (record.left) json.remove("has_result");
   json.add("message", record.who.message);
   if (std::string text = json.text(); text.size() < k_region) return text;
   // The message gives way first. A group that is cut would be another group.
@@ -234,8 +235,7 @@ Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index) {
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, HolderIndex index) {
   const StoredJson object(read_record(file, base_of(index) + k_stop_at, k_stop_size));
   if (!object.is_object() || object.text("id") != id) return std::nullopt;
-  return StopRecord{
-      id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
+  return StopRecord{id, object.stop_request(), object.flag("removed")};
 }
 
 bool may_be_this_boot(const std::string& boot, Instant since, std::int64_t since_wall_ms) {

@@ -69,10 +69,11 @@ Io<void> JobRecords::change_without_scripts(const std::vector<JobChange>& change
   return {};
 }
 
-std::string job_argument(EventKind kind, const Claim& claim, const std::string& reason) {
+std::string job_argument(EventKind kind, const Claim& claim, const HoldEnd& end) {
   if (!claim.job) return {};
   Event event = event_of(kind, claim);
-  event.reason = reason;
+  event.reason = end.reason;
+  event.found_done = end.found_done;
   return claim.job->name + '\t' + job_line_tail(event);
 }
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "jobs/job_record.hpp"
+#include "lease/hold.hpp"
 #include "store/redis/client/client.hpp"
 
 namespace klock::redis {
@@ -32,6 +33,6 @@ struct JobRecords {
 };
 
 // The scripts' argument for the event of `claim`; "" if the claim is of no job.
-std::string job_argument(EventKind kind, const Claim& claim, const std::string& reason = {});
+std::string job_argument(EventKind kind, const Claim& claim, const HoldEnd& end = {});
 
 }  // namespace klock::redis

@@ -58,14 +58,17 @@ void take_field(std::string_view name, std::string_view value, Event& event) {
 std::optional<Event> parse_event_entry(const Reply& entry, const std::string& prefix) {
   const Reply& fields = entry.at(1);
   std::optional<EventKind> kind;
+  std::optional<std::string> unstopped;
   Event event;
   event.wall_us = std::min<std::int64_t>(leading_number<std::int64_t>(entry.text_at(0)), k_latest_ms) * 1000;
   for (std::size_t i = 0; i + 1 < fields.items.size(); i += 2) {
     if (fields.text_at(i) == "event") kind = parse_event_name(fields.text_at(i + 1));
+    if (fields.text_at(i) == "unstopped") unstopped = fields.text_at(i + 1);
     take_field(fields.text_at(i), fields.text_at(i + 1), event);
   }
   if (!kind || event.lock.key.empty()) return std::nullopt;
   event.kind = *kind;
+  event.read_unstopped(unstopped);
   if (event.lock.name.empty())
     event.lock.name =
         event.lock.key.starts_with(prefix) ? event.lock.key.substr(prefix.size()) : event.lock.key;

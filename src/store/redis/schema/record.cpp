@@ -98,13 +98,9 @@ Occupant foreign_occupant(const KeySnapshot& seen) {
 std::string details_json(const LockName& lock, const ProcessInfo& who, bool lacks_pubsub, Duration ttl) {
   JsonWriter json;
   json.add("name", lock.name);
-  json.add("user", who.user);
-  json.add("host", who.host);
-  json.add("pid", who.pid);
-  if (!who.program.empty()) json.add("program", who.program);
+  json.add_person(who);
   if (!who.group.empty()) json.add("group", who.group);
-  if (who.has_result) json.add_flag("has_result", true);
-  if (who.replaceable) json.add_flag("replaceable", true);
+  json.add_flags(who);
   // The order matters: for an open hold in the statistics, scripts/open.lua may cut off the fields below.
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
@@ -141,10 +137,7 @@ ModeText parse_mode(std::string_view text) {
 
 std::string marker_json(const ProcessInfo& who, std::int64_t until_ms) {
   JsonWriter json;
-  json.add("user", who.user);
-  json.add("host", who.host);
-  json.add("pid", who.pid);
-  json.add("program", who.program);
+  json.add_person(who);
   json.add("message", first_bytes(who.message, k_max_text));
   json.add("since_ms", wall_ms());
   if (until_ms != 0) json.add("until_ms", until_ms);
@@ -168,6 +161,7 @@ std::string request_json(const StopRequest& request, std::string_view id) {
   JsonWriter json;
   json.add("by", first_bytes(request.by, k_max_text));
   json.add("id", id);
+  json.add_flag("replaces", request.replaces);
   json.add("reason", shortened(request.reason, k_max_text));
   return json.text();
 }
@@ -175,7 +169,7 @@ std::string request_json(const StopRequest& request, std::string_view id) {
 std::optional<StoredRequest> parse_request(std::string_view text) {
   const StoredJson json(text);
   if (!json.is_object()) return std::nullopt;
-  return StoredRequest{{json.text("by"), json.text("reason"), json.flag("released")}, json.text("id")};
+  return StoredRequest{json.stop_request(), json.text("id")};
 }
 
 std::optional<HoldEntry> parse_hold_entry(std::string_view text) {

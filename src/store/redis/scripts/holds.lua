@@ -125,14 +125,15 @@ local function order_stop(token, request, left)
   for _, joiner in ipairs(joiners_of(token)) do tell(joiner, 'stop') end
 end
 
--- Tells force-release of a joined run whose lease has ended during a forced stop. See k_incomplete_stop in lease/event.hpp.
+-- Tells force-release of a joined run whose lease has ended during a forced stop. See Event::unstopped in lease/event.hpp.
 local function log_silent_joiner(member)
   local token = split_join(member)
   local request = token and redis.call('HGET', REQUESTS, id_of(token))
   local holder = request and not is_release(request) and holder_of(token)
   if not holder then return end
+  local work = 'a run that had joined it has not answered, and its work may still run'
   log('stop_requested', token, {mode = holder.mode, details = '', fence = holder.fence},
-      {'reason', 'incomplete stop: a run that had joined it has not answered, and its work may still run'})
+      {'reason', 'incomplete stop: ' .. work, 'unstopped', work})
 end
 
 local function drop_expired(set)

@@ -129,12 +129,13 @@ klock_script(remove Remove ${lock_parts} ARGUMENTS ${eviction_arguments})
 
 klock_script(note Note ${lock_parts}
   ARGUMENTS
-    id       # of the claim
-    event    # its name
+    id         # of the claim
+    event      # its name
     mode
-    details  # JSON
-    reason   # for the event stop_requested, the stop request (JSON)
-    waited   # how long the claim has waited (ms; '': not logged)
+    details    # JSON
+    reason     # for the event stop_requested, the stop request (JSON)
+    unstopped  # for the event stop_requested; see Event::unstopped
+    waited     # how long the claim has waited (ms; '': not logged)
 )
 
 klock_script(notes Notes BASE base LIBRARY open log

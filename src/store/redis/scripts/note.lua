@@ -2,7 +2,7 @@
 -- Redlock reports.
 -- Reply:
 --   {'done'}
-local facts = {Arg.event == 'stop_requested' and 'request' or 'reason', Arg.reason}
+local facts = Arg.event == 'stop_requested' and {'request', Arg.reason, 'unstopped', Arg.unstopped} or {'reason', Arg.reason}
 if Arg.waited ~= '' then facts = {'waited', Arg.waited, 'reason', Arg.reason} end
 log(Arg.event, Arg.id, {mode = Arg.mode, details = Arg.details}, facts)
 return {'done'}

@@ -353,7 +353,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);
-  const std::string job = job_argument(EventKind::released, claim_, end.reason);
+  const std::string job = job_argument(EventKind::released, claim_, end);
   const scripts::Release arguments{
       .token = claim_.token.value,
       .if_gone = silent_ ? IfGone::report : if_gone(),

@@ -50,6 +50,7 @@ Status ScriptSession::note(EventKind kind, const std::string& reason, Millisecon
                                 .mode = mode_,
                                 .details = details_,
                                 .reason = reason,
+                                .unstopped = "",
                                 .waited = time};
   KLOCK_CHECK(plain(client_.call(script_call(arguments, keys_.own(), keys_.common()), deadline, interrupt)));
   return {};

@@ -66,6 +66,7 @@ void add_entry(const Event& event, const std::string& key, Pipeline& out) {
   if (event.late) add("late", text(*event.late));
   if (event.kind == EventKind::forced) add("request", request_json({event.by, event.reason}, event.id));
   add("reason", event.reason);
+  if (event.kind == EventKind::stop_requested) words.insert(words.end(), {"unstopped", event.unstopped});
   out.add(std::vector<std::string_view>(words.begin(), words.end()));
   out.add({"PEXPIRE", key, text(k_month)});
 }

@@ -50,6 +50,7 @@ void TransactionSession::log_release(const Seen& seen) {
   end.reason = forced && !lost_ ? stop->reason : end_.reason;
   if (forced) end.by = stop->by;
   end.result = counted_result(result(), end.kind);
+  end.found_done = end_.found_done;
   if (seen.entry) {
     end.who = parse_details(seen.entry->details).who;
     end.fence = leading_number<std::uint64_t>(seen.entry->fence);

@@ -12,7 +12,8 @@ namespace {
 constexpr std::string_view k_full_entry_text =
     R"({"state":"waiting","owner":"script","name":"x","key":"klock:x","id":"0123456789ab","mode":"slots",)"
     R"("since_us":1,"ttl_us":2,"slots":3,"fence":4,"min_hold_us":5,"parent":"p","ticket":6,"asleep":true,)"
-    R"("passed":true,"stop_by":"root@a","stop_reason":"stuck","stop_released":true,"user":"ann","host":"b",)"
+    R"("passed":true,"stop_by":"root@a","stop_reason":"stuck","stop_released":true,"stop_replaces":true,)"
+    R"("user":"ann","host":"b",)"
     R"("pid":7,"program":"sh","origin":"o","group":"g","has_result":true,"replaceable":true,"message":"m",)"
     R"("command":"sh -c true"})";
 

@@ -44,7 +44,7 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
   auto store = open_store(url, settings.prefix.value,
                           [warn](const Error& warning) { warn.tell(about({}, warning, {})); });
   if (const auto gap = warn.verbose() ? exclusion_gap(url) : std::nullopt)
-    warn.explain(about({}, gap->what, store->describe(), gap->remedy));
+    warn.explain(about({}, gap->what, store->describe(), gap->remedy.text));
   const std::string& file = settings.audit_file.value;
   if (store->capabilities().logs_events && file.empty()) return store;
   store->facets().jobs->on_lost_result(
@@ -70,6 +70,12 @@ RawValues store_options_of(const RawValues& flags, const Settings& settings) {
   return options;
 }
 
+std::string option_words(const RawValues& options) {
+  std::string words;
+  for (const auto& [name, option] : options) words += " --" + name + " " + shell_word(option.value);
+  return words;
+}
+
 }  // namespace
 
 void Context::tell(const std::string& name, const std::string& what, const std::string& hint) const {
@@ -85,18 +91,12 @@ int Context::fail(const std::string& name, const Error& error) const {
 }
 
 std::string Context::command(const std::string& subcommand, const std::string& arguments) const {
-  std::string line = "klock " + subcommand;
-  for (const auto& [name, option] : store_options) line += " --" + name + " " + shell_word(option.value);
-  return arguments.empty() ? line : line + " " + arguments;
+  return "klock " + subcommand + option_words(store_options) + (arguments.empty() ? "" : " " + arguments);
 }
 
-std::string Context::completed_hint(std::string hint_of_store) const {
-  for (const std::string subcommand : {"doctor --sql", "doctor", "status"}) {
-    const std::string plain = "klock " + subcommand;
-    if (const std::size_t at = hint_of_store.find(plain); at != std::string::npos)
-      return hint_of_store.replace(at, plain.size(), command(subcommand));
-  }
-  return hint_of_store;
+std::string Context::completed_hint(Hint hint) const {
+  if (hint.options_at) hint.text.insert(*hint.options_at, option_words(store_options));
+  return std::move(hint.text);
 }
 
 std::string lock_arguments(const std::string& name, const std::optional<std::string>& key,

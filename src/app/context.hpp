@@ -31,8 +31,8 @@ struct Context {
   // Every command that a message offers must come from here, so that a pasted line reaches this store.
   // Returns "klock SUBCOMMAND", `store_options` and `arguments`, which are quoted for a shell already.
   std::string command(const std::string& subcommand, const std::string& arguments = {}) const;
-  // A store knows no command line. This passes the command in one of its hints through command().
-  std::string completed_hint(std::string hint_of_store) const;
+  // The text of `hint`, with `store_options` in the command that it offers.
+  std::string completed_hint(Hint hint) const;
 
   // For one request to the store that is sent now.
   Instant deadline() const { return BootClock::now() + settings.store_timeout.value; }

@@ -43,7 +43,7 @@ bool means_acquire(const Syntax& syntax, CommandLine args) {
 int usage_failure(const Error& error, const Syntax& syntax, CommandLine args) {
   const std::string command = syntax.command.empty() ? "" : " " + std::string(syntax.command);
   const std::string hint = "try 'klock" + command + " --help'";
-  Messenger(0).usage(followed_by(followed_by(error.what, error.hint), hint));
+  Messenger(0).usage(followed_by(followed_by(error.what, error.hint.text), hint));
   const int status = exit_status(error.kind);
   // The error is already reported, so a failed write is ignored.
   if (means_acquire(syntax, args)) static_cast<void>(write_stdout(shell_failure(status, guess_shell(args))));

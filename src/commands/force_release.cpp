@@ -198,7 +198,7 @@ class ForcedRelease {
       if (const Status& woken = result->woken; !woken)
         context_.explain(request_.name,
                          "removed, but the other program's waiters were not woken: " + woken.error().what,
-                         woken.error().hint);
+                         context_.completed_hint(woken.error().hint));
     }
     return asked;
   }

@@ -49,7 +49,7 @@ Status take_url(Settings& settings, const RawValues& values) {
   Setting<std::string>& text = settings.url_text;
   Result<StoreUrl> url = parse_store_url(text.value);
   if (!url && text.origin == Origin::flag && shows_password(text.value)) return password_in_flag();
-  if (!url) return wrong_value(text, "url", url.error().what, url.error().hint);
+  if (!url) return wrong_value(text, "url", url.error().what, url.error().hint.text);
   settings.url = *std::move(url);
   bool in_the_clear = false;
   for (RedisUrl* const server : servers_of(settings.url)) {

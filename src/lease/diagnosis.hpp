@@ -3,6 +3,7 @@
 #pragma once
 
 #include "util/clock.hpp"
+#include "util/text/hint.hpp"
 
 #include <algorithm>
 #include <cstdint>
@@ -22,7 +23,7 @@ struct Finding {
   Severity severity = Severity::ok;
   std::string subject;        // a fixed word or two that names the check, such as "eviction"
   std::string what;           // what was found, and what follows from it
-  std::string remedy = {};    // empty: nothing to be done
+  Hint remedy = {};           // empty: nothing to be done
   std::string identity = {};  // identifies the server under any host name; not shown
   // How long the store may be unreachable while it replaces a failed master. The caller compares this time
   // with the lease.

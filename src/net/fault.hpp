@@ -42,7 +42,7 @@ struct Fault {
 template <class T>
 using Io = Expected<T, Fault>;
 
-inline Unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, std::string hint = {}) {
+inline Unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, Hint hint = {}) {
   return Unexpected<Fault>(Fault{cause, Error{kind, std::move(what), std::move(hint)}});
 }
 

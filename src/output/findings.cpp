@@ -44,7 +44,7 @@ std::string findings_text(const std::vector<Finding>& findings) {
   for (const Finding& finding : findings) {
     text +=
         severity_column(finding.severity) + in_column(finding.subject, widest) + escape_text(finding.what);
-    if (!finding.remedy.empty()) text += "; remedy: " + escape_text(finding.remedy);
+    if (!finding.remedy.text.empty()) text += "; remedy: " + escape_text(finding.remedy.text);
     text += '\n';
   }
   return text;
@@ -56,7 +56,7 @@ std::string findings_json(const std::vector<Finding>& findings) {
     json.push_back({{"severity", severity_word(finding.severity)},
                     {"subject", finding.subject},
                     {"what", finding.what},
-                    {"remedy", finding.remedy.empty() ? Json(nullptr) : Json(finding.remedy)}});
+                    {"remedy", finding.remedy.text.empty() ? Json(nullptr) : Json(finding.remedy.text)}});
   return indented(json);
 }
 

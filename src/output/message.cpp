@@ -67,7 +67,7 @@ std::string about(const std::string& name, const std::string& what, const std::s
 }
 
 std::string about(const std::string& name, const Error& error, const std::string& store) {
-  return about(name, error.what, store, error.hint);
+  return about(name, error.what, store, error.hint.text);
 }
 
 std::string describe_process(const ProcessInfo& who) {

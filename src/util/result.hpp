@@ -3,6 +3,7 @@
 #pragma once
 
 #include "util/expected.hpp"
+#include "util/text/hint.hpp"
 
 #include <string>
 #include <utility>
@@ -32,7 +33,7 @@ enum class ErrorKind {
 struct Error {
   ErrorKind kind;
   std::string what;
-  std::string hint = {};
+  Hint hint = {};
   bool was_in_progress = false;  // for a first request: the server was still answering at the deadline
 };
 
@@ -40,7 +41,7 @@ template <class T>
 using Result = Expected<T, Error>;
 using Status = Result<void>;
 
-inline Unexpected<Error> failure(ErrorKind kind, std::string what, std::string hint = {}) {
+inline Unexpected<Error> failure(ErrorKind kind, std::string what, Hint hint = {}) {
   return Unexpected<Error>(Error{kind, std::move(what), std::move(hint)});
 }
 

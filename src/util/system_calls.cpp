@@ -25,7 +25,7 @@ Error denied_call(const char* call, int code) {
 
 void exit_for_call(const char* call) {
   const Error error = denied_call(call, errno);
-  const std::string line = "klock: " + error.what + "; " + error.hint + "\n";
+  const std::string line = "klock: " + error.what + "; " + error.hint.text + "\n";
   [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, line.data(), line.size());
   _exit(k_exit_system);
 }

@@ -27,14 +27,14 @@ struct WorkerReport {
   Text cause{}, output{}, what{}, hint{};
 };
 
-WorkerReport report_of(const ItemResult& result) {
+WorkerReport report_of(const Context& context, const ItemResult& result) {
   WorkerReport report{result.end};
   put_text(report.cause, result.cause);
   put_text(report.output, result.output);
   if (!result.error) return report;
   report.error = result.error->kind;
   put_text(report.what, result.error->what);
-  put_text(report.hint, result.error->hint);
+  put_text(report.hint, context.completed_hint(result.error->hint));
   return report;
 }
 
@@ -63,7 +63,7 @@ void serve_items(const Batch& batch, Context context, const SignalReader& signal
       connection.reset();
     else
       connection->keep_to_budget(BootClock::now() + k_batch_idle_time, {});
-    answer(report_of(result));
+    answer(report_of(context, result));
     // The background processes of earlier items have become our children. Only its GuardedCommand may reap a
     // guard.
     while (!worker.idle_command && waitpid(-1, nullptr, WNOHANG) > 0) {
@@ -132,7 +132,8 @@ void Workers::receive(Worker& worker, const Listener& listener) {
     worker.socket.reset();
     waitpid(worker.pid, nullptr, 0);
     if (worker.item.empty()) return;
-    report = report_of(report_failed_item(batch_, context_, worker.item, "its worker process has died",
+    report = report_of(context_,
+                       report_failed_item(batch_, context_, worker.item, "its worker process has died",
                                           with_output_path("find out what killed it", batch_, worker.item)));
   }
   if (std::exchange(worker.is_attempting, false)) listener.on_attempted();

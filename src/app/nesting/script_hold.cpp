@@ -70,7 +70,7 @@ Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, 
   if (tokens || request.token || request.token_file || tokens.error().kind != ErrorKind::usage) return tokens;
   const Error& error = tokens.error();
   const HoldAdvice advice = advise_without_token(context, request, lock);
-  if (advice.holder.empty()) return failure(error.kind, error.what, error.hint + "; " + advice.hint);
+  if (advice.holder.empty()) return failure(error.kind, error.what, error.hint.text + "; " + advice.hint);
   return failure(error.kind, "held by " + advice.holder + "; " + error.what,
                  "if you have the token, use --token-file FILE; " + advice.hint);
 }

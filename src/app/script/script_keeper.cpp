@@ -258,7 +258,7 @@ Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const Pro
     const Status lasts = check_lease_lasts(options.lease);
     const Error error = lasts ? keep_hold(options, script, child.socket) : lasts.error();
     script.close();
-    const std::string said = error.what + k_handshake + error.hint;
+    const std::string said = error.what + k_handshake + error.hint.text;
     send(child.socket.get(), said.data(), said.size(), MSG_NOSIGNAL);
     _exit(1);
   }

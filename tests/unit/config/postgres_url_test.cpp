@@ -77,7 +77,8 @@ TEST(PostgresUrl, AMistakeIsNamedAndShowsNoPassword) {
     const auto url = parse_store_url(std::string("postgresql+asyncpg://") + rest);
     ASSERT_FALSE(url) << rest;
     EXPECT_NE(url.error().what.find(words), std::string::npos) << url.error().what;
-    EXPECT_EQ((url.error().what + url.error().hint).find("s3kr1t"), std::string::npos) << url.error().what;
+    EXPECT_EQ((url.error().what + url.error().hint.text).find("s3kr1t"), std::string::npos)
+        << url.error().what;
   }
 }
 

@@ -167,7 +167,7 @@ TEST_F(SettingsTest, MistakesInAFileAreToldWithTheirLine) {
   const Error unknown = refused_file("prefix = 'a'\n\nttll = '5s'\n");
   EXPECT_EQ(unknown.kind, ErrorKind::config);
   EXPECT_TRUE(mentions(unknown.what, "/klock.toml:3: unknown key 'ttll'")) << unknown.what;
-  EXPECT_TRUE(mentions(unknown.hint, "'ttl'")) << unknown.hint;
+  EXPECT_TRUE(mentions(unknown.hint.text, "'ttl'")) << unknown.hint.text;
   const Error syntax = refused_file("ttl = '5s'\n= 3\n");
   EXPECT_EQ(syntax.kind, ErrorKind::config);
   EXPECT_TRUE(mentions(syntax.what, "/klock.toml:2: not valid TOML")) << syntax.what;
@@ -347,9 +347,9 @@ TEST_F(SettingsTest, AnUnusableDefaultFileIsNoMissingFile) {
 TEST_F(SettingsTest, PasswordsAreNotForTheCommandLine) {
   const Error error = refused({{"url", flag("redis://u:s3cret@h", "--url")}});
   EXPECT_EQ(error.kind, ErrorKind::usage);
-  EXPECT_FALSE(mentions(error.what + error.hint, "s3cret"));
+  EXPECT_FALSE(mentions(error.what + error.hint.text, "s3cret"));
   for (const char* way : {"KLOCK_URL", "klock.toml", "KLOCK_PASSWORD_FILE", "REDISCLI_AUTH"})
-    EXPECT_TRUE(mentions(error.hint, way)) << way;
+    EXPECT_TRUE(mentions(error.hint.text, way)) << way;
 }
 
 std::string password_of(const Settings& settings) {

@@ -143,7 +143,7 @@ TEST(StoreUrl, LoginForms) {
 }
 
 TEST(StoreUrl, AddressesInBrackets) {
-  EXPECT_EQ(parse_store_url("redis://::1").error().hint, "for example redis://[::1]:6379");
+  EXPECT_EQ(parse_store_url("redis://::1").error().hint.text, "for example redis://[::1]:6379");
   EXPECT_EQ(redis("redis://[::1]").host, "::1");
   EXPECT_EQ(redis("redis://[fe80::1%eth0]:6380/1").host, "fe80::1%eth0");
   EXPECT_EQ(redis("redis://[::1]:6380/1").port, 6380);
@@ -317,7 +317,7 @@ void expect_secret_kept(const std::string& text) {
   const auto url = parse_store_url(text);
   if (url) return;
   EXPECT_EQ(url.error().what.find(k_secret), std::string::npos) << url.error().what;
-  EXPECT_EQ(url.error().hint.find(k_secret), std::string::npos) << url.error().hint;
+  EXPECT_EQ(url.error().hint.text.find(k_secret), std::string::npos) << url.error().hint.text;
 }
 
 TEST(RedactUrl, HidesPasswordsInTheStyleOfOtherClients) {

@@ -85,7 +85,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     if (!still) return Eviction::done;
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "the holder does not let go, and the lock file cannot be removed",
-                     "it has been told to stop; check with klock status");
+                     FixedHint{"it has been told to stop; check with ", "status", ""});
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }
@@ -167,7 +167,7 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
     if (gone) return Eviction::done;
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "the holder's process keeps " + cross_user.path() + " locked",
-                     "it has been told to stop; check with klock status");
+                     FixedHint{"it has been told to stop; check with ", "status", ""});
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }

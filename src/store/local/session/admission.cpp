@@ -135,10 +135,11 @@ Result<Step> Admission::exclude_other_users() {
   KLOCK_TRY(taken, state_.cross_user->take(std::move(hold)));
   if (!taken) return Step::no_room;
   if (const int code = state_.cross_user->denial(); code != 0)
-    state_.lease->gap = Error{ErrorKind::refused,
-                              "other users are not excluded, as " + local_->directory->cross_user() +
-                                  (code == EROFS ? " is read-only here" : " is not writable for this user"),
-                              code == EROFS ? k_make_writable : "klock doctor tells how to mend that"};
+    state_.lease->gap =
+        Error{ErrorKind::refused,
+              "other users are not excluded, as " + local_->directory->cross_user() +
+                  (code == EROFS ? " is read-only here" : " is not writable for this user"),
+              code == EROFS ? k_make_writable : FixedHint{"", "doctor", " tells how to mend that"}};
   if (!local_->claim.detached) return Step::held;
   auto reserved = state_.cross_user->reserve(state_.record.id, state_.lease->deadline, false);
   if (reserved) return Step::held;

@@ -15,7 +15,7 @@ using Verdict = std::optional<Finding>;
 constexpr int k_oldest_server = 10;
 // The waiters of a busy lock keep about this many connections.
 constexpr std::int64_t k_fewest_free_connections = 10;
-constexpr char k_run_script[] = "an administrator can run the SQL that klock doctor --sql prints";
+constexpr FixedHint k_run_script{"an administrator can run the SQL that ", "doctor --sql", " prints"};
 
 Finding fine(std::string what) {
   return {Severity::ok, "", std::move(what)};

@@ -27,7 +27,7 @@ constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
 // durable.
 constexpr char k_durable[] = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning";
 constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off; SET LOCAL client_min_messages = warning";
-constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
+constexpr FixedHint k_rights_hint{"an administrator can run the SQL that ", "doctor --sql", " prints"};
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
 // of finding the record changed. A policy that hides rows would make a held lock look free; without row
@@ -83,7 +83,7 @@ constexpr char k_lacks_only_entries[] =
 
 Unexpected<Error> missing_entries() {
   return failure(ErrorKind::not_ready, "the table klock.entries is missing, so the holds are unknown",
-                 "put the table back, or run the SQL of klock doctor --sql while no job runs");
+                 FixedHint{"put the table back, or run the SQL of ", "doctor --sql", " while no job runs"});
 }
 
 // No grant helps against a policy.
@@ -332,10 +332,11 @@ Result<Rows> Database::write(const Statement& statement, Commit commit, Limits l
   if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
   // A former primary may wait for the standby that has replaced it.
   forget_host();
-  return Unexpected(
-      Error{ErrorKind::not_ready, "the server has answered, but has not confirmed a write in time",
-            "is the network down, its synchronous standby away, or its disk slow? klock doctor may tell",
-            rows.error().was_in_progress});
+  return Unexpected(Error{ErrorKind::not_ready,
+                          "the server has answered, but has not confirmed a write in time",
+                          FixedHint{"is the network down, its synchronous standby away, or its disk slow? ",
+                                    "doctor", " may tell"},
+                          rows.error().was_in_progress});
 }
 
 Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {

@@ -3,6 +3,8 @@
 // clock, so no time zone matters, and all text is ASCII, so no encoding does.
 #pragma once
 
+#include "util/text/hint.hpp"
+
 #include <string>
 #include <string_view>
 
@@ -27,8 +29,8 @@ inline constexpr char k_no_row_security[] = "ALTER TABLE ... DISABLE ROW LEVEL S
 
 inline constexpr char k_published[] =
     "klock's tables are missing, and new tables would stop the subscribers of a publication FOR ALL TABLES";
-inline constexpr char k_published_hint[] =
-    "run the SQL that klock doctor --sql prints on each subscriber, and then on this database";
+inline constexpr FixedHint k_published_hint{"run the SQL that ", "doctor --sql",
+                                            " prints on each subscriber, and then on this database"};
 
 // Both texts leave alone what exists already.
 inline constexpr std::string_view k_create_schema = "CREATE SCHEMA IF NOT EXISTS klock;\n";

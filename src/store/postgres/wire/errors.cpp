@@ -19,7 +19,7 @@ struct Meaning {
   std::string_view words;     // a part of the message; empty: any message
   ErrorKind kind;
   const char* what;
-  const char* hint;
+  FixedHint hint;
   bool quote = false;  // the message is shown too
 };
 
@@ -53,8 +53,8 @@ constexpr Meaning k_server_errors[] = {
      "give one for this user with --tls-cert and --tls-key", true},
     {"28", "", ErrorKind::refused, "the server did not accept the login", "check the user in the URL", true},
     {"3D000", "", ErrorKind::refused, k_no_database, k_check_database},
-    {"42501", "", ErrorKind::refused, "the server forbids it", "klock doctor shows which rights are missing",
-     true},
+    {"42501", "", ErrorKind::refused, "the server forbids it",
+     FixedHint{"", "doctor", " shows which rights are missing"}, true},
     // pg_restore drops klock's tables, creates them again, and adds their keys last.
     {"42P01", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"42P10", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},

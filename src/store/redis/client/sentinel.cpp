@@ -154,8 +154,9 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   KLOCK_TRY(named, std::move(found));
   // The order of the hosts in the URL must not decide where the lock is.
   if (named.tied)
-    return fault(Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
-                 "unless a failover is in progress, check the hosts in the URL; klock doctor tells more");
+    return fault(
+        Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
+        FixedHint{"unless a failover is in progress, check the hosts in the URL; ", "doctor", " tells more"});
   const RedisUrl& master = master_ = std::move(named.server);
   ask_again_ = BootClock::now() + k_fresh;
   const Instant until = std::min(deadline, BootClock::now() + patience(deadline - BootClock::now()));

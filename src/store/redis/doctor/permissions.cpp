@@ -94,7 +94,7 @@ std::string describe(const Refusals& refusals) {
 }
 
 // `incomplete` means that the rights to some keys or channels could not be tested: see hides_patterns().
-std::string remedy_for(const Refusals& refusals, bool incomplete) {
+Hint remedy_for(const Refusals& refusals, bool incomplete) {
   if (!refusals.by_acl()) return k_missing_command_hint;
   std::vector<std::string> rights;
   for (const std::string& command : refusals.commands) {
@@ -103,11 +103,12 @@ std::string remedy_for(const Refusals& refusals, bool incomplete) {
     if (command == "HINCRBY") rights.emplace_back("+hsetnx");
   }
   rights.insert(rights.end(), refusals.patterns.begin(), refusals.patterns.end());
-  std::string text = refusals.unknown.empty() ? "" : std::string(k_missing_command_hint) + "; ";
+  Hint remedy = refusals.unknown.empty() ? "" : std::string(k_missing_command_hint) + "; ";
   // We cannot recommend the untested patterns just in case: the server rejects them for a user who has the
   // right to all keys.
-  if (incomplete) text += "do this, and run klock doctor again to check the keys and channels: ";
-  return text + grant(join(rights, " "));
+  if (incomplete) remedy.append({"do this, and run ", "doctor", " again to check the keys and channels: "});
+  remedy.text += grant(join(rights, " "));
+  return remedy;
 }
 
 // Whether the right to some key or channel of `need` is still unknown, because every command that would test

@@ -35,10 +35,10 @@ std::string grant(std::string_view rights) {
 
 void complete_grants(std::vector<Finding>& findings, const std::string& user) {
   for (Finding& finding : findings) {
-    const auto at = finding.remedy.find(k_grant);
+    const auto at = finding.remedy.text.find(k_grant);
     if (at == std::string::npos) continue;
-    finding.remedy.replace(at, k_grant.size(), "ACL SETUSER " + (user.empty() ? "default" : user) + " ");
-    finding.remedy +=
+    finding.remedy.text.replace(at, k_grant.size(), "ACL SETUSER " + (user.empty() ? "default" : user) + " ");
+    finding.remedy.text +=
         "; then CONFIG REWRITE, or ACL SAVE if there is an aclfile; both on each server, replicas too";
   }
 }

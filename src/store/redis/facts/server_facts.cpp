@@ -258,12 +258,12 @@ std::int64_t good_replicas(const ServerFacts& facts) {
 
 // The remedy that turns on min-replicas-to-write. It asks for one replica more than the setting requires,
 // because a failover makes one replica the master.
-std::string require_replicas(const ServerFacts& facts, std::int64_t least) {
+Hint require_replicas(const ServerFacts& facts, std::int64_t least) {
   const std::int64_t wanted = std::clamp<std::int64_t>(least, 1, k_most_replicas);
   if (good_replicas(facts) <= wanted)
-    return "add replicas until " + std::to_string(wanted + 1) +
-           " are in sync, and run klock doctor again; with fewer, the setting would stop all writes when one "
-           "server fails";
+    return Hint("add replicas until " + std::to_string(wanted + 1))
+        .append({" are in sync, and run ", "doctor",
+                 " again; with fewer, the setting would stop all writes when one server fails"});
   std::vector<ConfigChange> changes;
   if (facts.setting_number("min-replicas-max-lag") == 0)
     changes.push_back({"min-replicas-max-lag", std::to_string(k_default_max_lag)});
@@ -290,7 +290,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
             what + (too_few ? ", and there are fewer" : "") +
                 ": before Redis 6.2.7 it does not apply to scripts, so a master that is cut off may go on "
                 "giving locks to other programs; klock takes none there",
-            "upgrade the server to 6.2.7 or later, and run klock doctor again"};
+            FixedHint{"upgrade the server to 6.2.7 or later, and run ", "doctor", " again"}};
   if (too_few)
     return {Severity::danger, "min-replicas", what + ", and there are fewer: the server refuses to write",
             "bring the replicas back"};
@@ -337,13 +337,14 @@ void ServerFacts::add_setting(std::string_view name, std::string_view value) {
 
 Finding ServerFacts::unknown(std::string subject, const std::string& command) const {
   const auto allowed = allowed_.find(command);
-  if (allowed == allowed_.end())
-    return {Severity::unknown, std::move(subject), "this user may not read it",
-            command == "INFO"
-                ? grant("+info")
-                : "run klock doctor as an administrator; or, if this user may know the server's "
-                  "passwords, " +
-                      grant("+info +config|get")};
+  if (allowed == allowed_.end()) {
+    Hint remedy;
+    if (command != "INFO")
+      remedy = FixedHint{"run ", "doctor",
+                         " as an administrator; or, if this user may know the server's passwords, "};
+    remedy.text += grant(command == "INFO" ? "+info" : "+info +config|get");
+    return {Severity::unknown, std::move(subject), "this user may not read it", std::move(remedy)};
+  }
   if (!allowed->second) return without_command(std::move(subject), command);
   return {Severity::unknown, std::move(subject),
           "the server's answer to " + command + " does not include it"};

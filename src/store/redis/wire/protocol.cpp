@@ -11,7 +11,7 @@ struct Meaning {
   Cause cause;
   ErrorKind kind;
   const char* what;
-  const char* hint;
+  FixedHint hint;
   bool quote;  // the message also quotes the server's reply
 };
 
@@ -21,9 +21,9 @@ constexpr const char* k_wrong_login_hint =
     "check the user and the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_needless_login_hint =
     "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
-constexpr const char* k_acl_hint =
-    "klock doctor shows which rights are missing; see Rights in Redis in klock-stores(7)";
-constexpr const char* k_renamed_hint = "was it renamed or disabled? klock doctor shows which one";
+constexpr FixedHint k_acl_hint{"", "doctor",
+                               " shows which rights are missing; see Rights in Redis in klock-stores(7)"};
+constexpr FixedHint k_renamed_hint{"was it renamed or disabled? ", "doctor", " shows which one"};
 
 // In Redis since 7.2 and in Valkey, this prefix is followed by the same text as NOPERM is.
 constexpr std::string_view k_forbidden_in_script = "ERR ACL failure in script: ";
@@ -94,7 +94,8 @@ constexpr Meaning k_meanings[] = {
      "the server does not know a command that klock needs", k_renamed_hint, false},
     {"ERR unknown command", Cause::unknown_command, ErrorKind::refused,
      "the server does not know a command that klock needs",
-     "was it renamed or disabled, or is this a proxy or a Sentinel? klock doctor shows more", true},
+     FixedHint{"was it renamed or disabled, or is this a proxy or a Sentinel? ", "doctor", " shows more"},
+     true},
 };
 
 // Strips the wrappers from an error reply. Redis before 7.0 wraps the error of a command in a script, as in
@@ -158,8 +159,9 @@ Fault fault_of(std::string_view error_reply) {
       fault.cause = Cause::no_scripting;
       fault.error.what = by_rights ? "this user may not run scripts"
                                    : "the server has no scripts (EVAL is renamed or disabled)";
-      fault.error.hint = by_rights ? "it needs +eval +evalsha; klock doctor shows how to grant them"
-                                   : k_missing_command_hint;
+      fault.error.hint = by_rights
+                             ? FixedHint{"it needs +eval +evalsha; ", "doctor", " shows how to grant them"}
+                             : k_missing_command_hint;
     }
     if (fault.cause == Cause::moved || fault.cause == Cause::ask)
       fault.server = error.substr(error.rfind(' ') + 1);

@@ -85,8 +85,9 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (!answer && tries_.lost_race && enqueue) return Busy{.retry_at = BootClock::now()};
     if (!answer && tries_.in_doubt && caller_.claim.detached) {
       Error error = std::move(answer).error();
-      error.hint += std::string(error.hint.empty() ? "" : "; ") +
-                    "the hold may exist once the server works again, so look with 'klock status' then";
+      if (!error.hint.text.empty()) error.hint.text += "; ";
+      error.hint.append(
+          {"the hold may exist once the server works again, so look with '", "status", "' then"});
       return Unexpected(std::move(error));
     }
     KLOCK_TRY(reply, std::move(answer));

@@ -25,7 +25,7 @@ class RedisAcl : public RedisTest {
       const auto attempt = contend(store, make_claim("a"))->attempt(enqueue, soon(), {});
       ASSERT_FALSE(attempt);
       EXPECT_EQ(attempt.error().kind, ErrorKind::refused) << attempt.error().what;
-      EXPECT_EQ((attempt.error().what + attempt.error().hint).find("geheim"), std::string::npos);
+      EXPECT_EQ((attempt.error().what + attempt.error().hint.text).find("geheim"), std::string::npos);
     }
     EXPECT_EQ(keys_left(), "");
   }

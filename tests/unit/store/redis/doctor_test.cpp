@@ -236,7 +236,7 @@ TEST(RedisPermissions, RefusalsAreToldApart) {
         [&](const AclProbe& trial) { return trial.words[0] == "HSET" ? words : std::string(); });
     ASSERT_EQ(worst_of(findings), Severity::danger);
     EXPECT_EQ(findings.back().what, "this user may not run HSET: no lock can be taken and kept");
-    EXPECT_EQ(findings.back().remedy, "ACL SETUSER USER +hset");
+    EXPECT_EQ(findings.back().remedy.text, "ACL SETUSER USER +hset");
   }
   const auto renamed = permissions_with([](const AclProbe& trial) {
     return trial.words[0] == "HSET" ? "ERR unknown command `HSET`, with args beginning with: " : "";
@@ -244,7 +244,7 @@ TEST(RedisPermissions, RefusalsAreToldApart) {
   ASSERT_EQ(worst_of(renamed), Severity::danger);
   EXPECT_EQ(renamed.back().what,
             "the server does not know HSET (renamed or disabled): no lock can be taken and kept");
-  EXPECT_EQ(renamed.back().remedy, k_missing_command_hint);
+  EXPECT_EQ(renamed.back().remedy.text, k_missing_command_hint);
   const auto channels = permissions_with([](const AclProbe& trial) {
     return trial.need == Need::channels && !trial.touches.empty()
                ? "NOPERM No permissions to access a channel"

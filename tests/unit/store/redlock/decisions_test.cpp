@@ -189,7 +189,7 @@ TEST(NoQuorum, SaysHowManyAnsweredAndWhyOneDidNot) {
                                          Error{ErrorKind::unreachable, "cannot connect", "start it"}});
   EXPECT_EQ(silent.kind, ErrorKind::unreachable);
   EXPECT_EQ(silent.what, "only 1 of 3 servers answered, 2 are needed; c:3: cannot connect");
-  EXPECT_EQ(silent.hint, "start it");
+  EXPECT_EQ(silent.hint.text, "start it");
 }
 
 TEST(NoQuorum, NamesTheSilentOnesWhereNobodySaysWhy) {

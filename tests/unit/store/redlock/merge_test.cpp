@@ -126,7 +126,7 @@ TEST(DelayedRestart, ARecentRestartWithoutItsVotesIsADanger) {
   const auto findings = explain_restart(
       {{Severity::warning, "restart", "up for 3 seconds", "wait"}, {Severity::ok, "eviction", "noeviction"}});
   EXPECT_EQ(findings[0].severity, Severity::danger);
-  EXPECT_NE(findings[0].remedy.find("one lease"), std::string::npos);
+  EXPECT_NE(findings[0].remedy.text.find("one lease"), std::string::npos);
   EXPECT_EQ(findings[1].severity, Severity::ok);
 }
 
@@ -151,7 +151,7 @@ TEST(Scripts, AreADangerWhereNoMajorityMayRunThem) {
   auto many = with_scripts({false, true, false});
   explain_scripts(many, 3);
   EXPECT_EQ(many[0].findings[1].severity, Severity::danger);
-  EXPECT_EQ(many[2].findings[1].remedy, "+eval");
+  EXPECT_EQ(many[2].findings[1].remedy.text, "+eval");
   auto one_is_missing = with_scripts({true, false});
   explain_scripts(one_is_missing, 3);
   EXPECT_EQ(one_is_missing[1].findings[1].severity, Severity::danger);

@@ -53,28 +53,17 @@ class ForcedRelease {
   }
 
  private:
-  Result<LockState> inspect() const { return inspect_lock(store_, lock_, context_.deadline(), {}); }
-
   Result<LockState> choose_lock() {
-    auto typed = lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key);
-    if (!typed) return choose_item(Unexpected(std::move(typed).error()));
-    lock_ = *std::move(typed);
-    KLOCK_TRY(state, inspect());
-    if (request_.key || state.occupancy != Occupancy::free) return state;
-    KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), Interrupt{}));
-    if (others.empty()) return state.is_in_use() ? state : choose_item(std::move(state));
-    KLOCK_TRY(other, only_one_of(context_, others));
+    KLOCK_TRY(item, item_spelled_as(context_, request_.name, request_.key));
+    is_item_ = item.has_value();
+    KLOCK_TRY(lock,
+              item ? *item : lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key));
+    lock_ = std::move(lock);
+    KLOCK_TRY(states, inspect_by_name(context_, lock_, item || request_.key));
+    if (states.front().lock.key == lock_.key) return std::move(states.front());
+    KLOCK_TRY(other, only_one_of(context_, states));
     lock_ = std::move(other);
-    return inspect();
-  }
-
-  // Returns `otherwise` unless the argument spells an item.
-  Result<LockState> choose_item(Result<LockState> otherwise) {
-    KLOCK_TRY(item, request_.key ? std::nullopt : item_spelled_as(context_, request_.name));
-    if (!item) return otherwise;
-    lock_ = *std::move(item);
-    is_item_ = true;
-    return inspect();
+    return inspect_lock(store_, lock_, context_.deadline(), {});
   }
 
   // Prints the lock's holders, and puts the holds to end into `holders_`: all, or the one with --id, except

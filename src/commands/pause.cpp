@@ -84,20 +84,16 @@ class PauseChange {
 
   Result<Selection> select(const std::string& argument) const {
     KLOCK_TRY(item,
-              may_be_pattern(argument) || request_.key ? std::nullopt : item_spelled_as(context_, argument));
+              may_be_pattern(argument) ? std::nullopt : item_spelled_as(context_, argument, request_.key));
     return item ? select_item(argument, *item) : select_jobs(argument);
   }
 
   // The typed name may be a lock too, which nobody uses just now. So that name is selected as well.
   Result<Selection> select_item(const std::string& argument, const LockName& item) const {
     Selection selection{argument, false, {{{item, true}}}};
-    const auto named = job_named(context_, argument, {});
-    if (!named && named.error().kind == ErrorKind::usage) return selection;
-    KLOCK_CHECK(named);
-    const auto state = context_.store->inspect(named->lock, context_.deadline(), {});
-    if (!state && state.error().kind != ErrorKind::refused) KLOCK_CHECK(state);
-    if (state && state->is_in_use()) return select_jobs(argument);
-    if (make_lock_name(context_.settings.prefix.value, argument, {})) selection.jobs.push_back({*named});
+    if (!make_lock_name(context_.settings.prefix.value, argument, {})) return selection;
+    KLOCK_TRY(named, job_named(context_, argument, {}));
+    selection.jobs.push_back({named});
     return selection;
   }
 

@@ -21,20 +21,15 @@ namespace klock {
 namespace {
 
 Result<std::vector<LockState>> inspect_name(const Context& context, const StatusRequest& request,
-                                            const std::string& name,
-                                            std::optional<std::vector<LockState>>& listed) {
-  // Listing all locks costs more than listing one name, but less than listing many names one by one.
-  const bool lists_once = request.names.size() > 8;
+                                            const std::string& name, ListOfLocks& listed) {
   KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
-  KLOCK_TRY(state, inspect_lock(*context.store, lock, context.deadline(), {}));
-  std::vector<LockState> found{std::move(state)};
-  if (!request.key && found.front().occupancy == Occupancy::free) {
-    const Instant deadline = context.deadline();
-    KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
-                                 : locks_listed_as(context, lock, deadline, Interrupt{}));
-    if (!others.empty()) return others;
+  // Listing all locks costs more than listing one name, but less than listing many names one by one.
+  ListOfLocks* const all = request.names.size() > 8 ? &listed : nullptr;
+  KLOCK_TRY(found, inspect_by_name(context, lock, request.key.has_value(), all));
+  if (request.key || found.front().lock.key != lock.key) return found;
+  if (found.front().occupancy == Occupancy::free) {
     warn_of_hidden_file(context, name);
-  } else if (!request.key) {
+  } else {
     KLOCK_TRY(file, held_file_of(context, lock, context.deadline(), {}));
     if (file) found.push_back(*std::move(file));
   }
@@ -43,19 +38,17 @@ Result<std::vector<LockState>> inspect_name(const Context& context, const Status
 
 // A job that has the typed name keeps its last run, unless the item's lock is in use.
 Result<std::vector<LockState>> inspect_name_or_item(const Context& context, const StatusRequest& request,
-                                                    const std::string& name,
-                                                    std::optional<std::vector<LockState>>& listed) {
-  auto found = inspect_name(context, request, name, listed);
-  if (request.key || (found ? found->front().is_in_use() : is_transient(found.error().kind))) return found;
-  KLOCK_TRY(item, item_spelled_as(context, name));
-  if (!item) return found;
+                                                    const std::string& name, ListOfLocks& listed) {
+  KLOCK_TRY(item, item_spelled_as(context, name, request.key));
+  if (!item) return inspect_name(context, request, name, listed);
   KLOCK_TRY(state, context.store->inspect(*item, context.deadline(), {}));
-  if (found && !state.is_in_use() && has_run(context, found->front().lock.name).value_or(false)) return found;
+  if (!state.is_in_use() && has_run(context, normal_word(name)).value_or(false))
+    return inspect_name(context, request, name, listed);
   return std::vector{std::move(state)};
 }
 
 Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request,
-                                             std::optional<std::vector<LockState>>& listed) {
+                                             ListOfLocks& listed) {
   if (request.names.empty()) return context.store->list({}, context.deadline(), {});
   std::vector<LockState> states;
   for (const std::string& name : request.names) {
@@ -94,8 +87,7 @@ std::string text_of_free_lock(const Context& context, const StatusRequest& reque
 }
 
 std::string text_of_locks(const Context& context, const StatusRequest& request,
-                          const std::vector<LockState>& states, const Batches& batches,
-                          std::optional<std::vector<LockState>>& listed) {
+                          const std::vector<LockState>& states, const Batches& batches, ListOfLocks& listed) {
   std::string text;
   for (const LockState& state : states) {
     const BatchStatus* const batch = find_batch(batches, state.lock);
@@ -121,7 +113,7 @@ int status(const StatusRequest& request) {
   if (!context) return report_failure(request.flags, subject, context.error());
   const KeptConnection connection(*context->store);
   allow_stale_reads(*context, subject);
-  std::optional<std::vector<LockState>> listed;
+  ListOfLocks listed;
   const auto states = inspect_locks(*context, request, listed);
   if (!states) return context->fail(subject, states.error());
   Batches batches;

@@ -2,7 +2,9 @@
 #include "app/jobs/item_lookup.hpp"
 
 #include "app/jobs/job_lookup.hpp"
+#include "app/lookup/flock_state.hpp"
 #include "app/lookup/item_name.hpp"
+#include "app/lookup/resolve_name.hpp"
 
 #include <sys/stat.h>
 
@@ -28,17 +30,31 @@ std::vector<NameWithItem> splits_at_colons(const Context& context, const std::st
   return splits;
 }
 
+// Whether somebody holds or waits for a lock of this name. False if it is no valid name, or if this user may
+// not look at the lock.
+Result<bool> is_name_in_use(const Context& context, const std::string& name) {
+  const auto lock = lock_to_inspect(context.settings.prefix.value, name, {});
+  if (!lock) return false;
+  const auto states = inspect_by_name(context, *lock, false);
+  if (!states && states.error().kind != ErrorKind::refused) KLOCK_CHECK(states);
+  return states && states->front().is_in_use();
+}
+
 }  // namespace
 
-Result<std::optional<LockName>> item_spelled_as(const Context& context, const std::string& argument) {
+Result<std::optional<LockName>> item_spelled_as(const Context& context, const std::string& argument,
+                                                const std::optional<std::string>& key) {
   const std::vector<NameWithItem> splits = splits_at_colons(context, argument);
   struct stat info {};
-  if (std::ranges::all_of(splits, &NameWithItem::is_encoded) || argument.find('*') != argument.npos ||
+  if (key || std::ranges::all_of(splits, &NameWithItem::is_encoded) || argument.find('*') != argument.npos ||
       lstat(argument.c_str(), &info) == 0)
     return std::nullopt;
   for (const NameWithItem& split : splits) {
     KLOCK_TRY(is_job, has_run(context, split.names.batch().name));
-    if (is_job) return split.is_encoded() ? std::nullopt : std::optional(split.names.lock_of(split.item));
+    if (!is_job) continue;
+    if (split.is_encoded()) break;
+    KLOCK_TRY(is_in_use, is_name_in_use(context, argument));
+    return is_in_use ? std::nullopt : std::optional(split.names.lock_of(split.item));
   }
   return std::nullopt;
 }

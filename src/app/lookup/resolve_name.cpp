@@ -55,22 +55,23 @@ Result<std::optional<LockState>> held_file_of(const Context& context, const Lock
 }
 
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
-                                               Interrupt interrupt) {
+                                               Interrupt interrupt, ListOfLocks* all) {
   KLOCK_TRY(file, held_file_of(context, lock, deadline, interrupt));
   if (file) return std::vector{*std::move(file)};
-  KLOCK_TRY(listed, list_in_search(context, lock, literal_pattern(lock.name), deadline, interrupt));
-  return under_other_keys(context, lock, listed);
+  if (all != nullptr && *all) return under_other_keys(context, lock, **all);
+  const std::string pattern = all != nullptr ? "" : literal_pattern(lock.name);
+  KLOCK_TRY(listed, list_in_search(context, lock, pattern, deadline, interrupt));
+  return under_other_keys(context, lock, all != nullptr ? all->emplace(std::move(listed)) : listed);
 }
 
-Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
-                                               std::optional<std::vector<LockState>>& all) {
-  KLOCK_TRY(file, held_file_of(context, lock, deadline, {}));
-  if (file) return std::vector{*std::move(file)};
-  if (!all) {
-    KLOCK_TRY(listed, list_in_search(context, lock, {}, deadline, {}));
-    all = std::move(listed);
+Result<std::vector<LockState>> inspect_by_name(const Context& context, const LockName& lock, bool is_exact,
+                                               ListOfLocks* all) {
+  KLOCK_TRY(state, inspect_lock(*context.store, lock, context.deadline(), {}));
+  if (!is_exact && state.occupancy == Occupancy::free) {
+    KLOCK_TRY(others, locks_listed_as(context, lock, context.deadline(), {}, all));
+    if (!others.empty()) return others;
   }
-  return under_other_keys(context, lock, *all);
+  return std::vector{std::move(state)};
 }
 
 void warn_of_hidden_file(const Context& context, const std::string& name) {

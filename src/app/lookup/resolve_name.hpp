@@ -9,17 +9,21 @@
 
 namespace klock {
 
+// For a caller that asks about many names: the store is listed only once, and this caches the list.
+using ListOfLocks = std::optional<std::vector<LockState>>;
+
 // Returns the locks that were taken with --key under the name of `lock`, except `lock` itself. If the name is
 // the path of a locked file, returns only that file's lock. Blocks until `deadline` at most. A user who may
 // not list locks gets an empty result. Errors: the store's; after an error the caller must not report the
 // name as free.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
-                                               Interrupt interrupt);
+                                               Interrupt interrupt, ListOfLocks* all = nullptr);
 
-// Like the other locks_listed_as(), for a caller that asks about many names: the store is listed only once,
-// and `all` caches the list.
-Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
-                                               std::optional<std::vector<LockState>>& all);
+// Returns the state of `lock`, or locks_listed_as() if `lock` is free, was not chosen by --key
+// (`is_exact`), and there are such locks. The result is never empty. Each request has --store-timeout.
+// Errors: the store's.
+Result<std::vector<LockState>> inspect_by_name(const Context& context, const LockName& lock, bool is_exact,
+                                               ListOfLocks* all = nullptr);
 
 // Reads the name of `lock` as a path, and returns the state of that file's `klock flock` lock, or nullopt if
 // the name does not look like a path, the file is not locked, the store refuses to tell, or `lock` is the

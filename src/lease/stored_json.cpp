@@ -107,7 +107,9 @@ StopRequest StoredJson::stop_request(const std::string& prefix) const {
   return request;
 }
 
-JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>()) {}
+JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>(nlohmann::ordered_json::object())) {
+  json_->get_ref<nlohmann::ordered_json::object_t&>().reserve(24);  // growing would copy each member
+}
 
 JsonWriter::~JsonWriter() = default;
 

@@ -84,7 +84,7 @@ bool is_empty(const char* variable) {
   return std::getenv(variable) != nullptr && variable_text(variable).empty();
 }
 
-// OpenSSL needs half a millisecond to parse a certificate, and a system's bundle has about 150. In a hashed
+// OpenSSL needs some 20 ms to parse the 150 certificates of a system's bundle. In a hashed
 // directory it parses only those that a chain names. So the bundle is loaded only if a chain is not trusted
 // without it: some systems have no such directory, and people add their authority to the bundle alone.
 struct ContextParts {

@@ -88,7 +88,7 @@ Status add_job_options(const ParsedWords& words, RunRequest& request) {
   if (request.output == "") return usage_error("--output is empty");
   if (const auto typed = value_of(words, "job")) {
     const auto job = make_lock_name({}, *typed, {});
-    if (!job) return failure(ErrorKind::usage, "--job: " + job.error().what, job.error().hint.text);
+    if (!job) return failure(ErrorKind::usage, "--job: " + job.error().what, job.error().hint);
     request.job = job->name;
   }
   return {};

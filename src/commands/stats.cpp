@@ -19,7 +19,7 @@ std::optional<Activities> read_activities(const Context& context, const std::str
   const auto states = context.store->list({}, context.deadline(), {});
   if (!states) {
     context.tell({}, "the gauges of holds and waiters are left out: " + states.error().what,
-                 states.error().hint.text);
+                 context.completed_hint(states.error().hint));
     return std::nullopt;
   }
   Activities activities = activities_of(*states);

@@ -19,8 +19,8 @@ struct ItemResult {
 struct WorkerState {
   int kept_fd = -1;                   // each guard keeps this descriptor open until it ends
   std::function<void()> on_acquired;  // is called before an item's command starts
-  std::unique_ptr<GuardedCommand> idle_command =
-      {};  // its guard can serve the next item, and is a child of the worker
+  // Its guard can serve the next item, and is a child of the worker.
+  std::unique_ptr<GuardedCommand> idle_command = {};
 };
 
 // Blocks until the item's processes have ended and its lock is released, and leaves no thread behind.

@@ -432,7 +432,7 @@ Result<std::unique_ptr<Pool>> Pool::make(const LockRequest& request, const Setti
     auto lock = make_lock_name(settings.prefix.value, request.name + ':' + item, {});
     if (!lock)
       return failure(ErrorKind::usage, "the item '" + item + "' of --one-of: " + lock.error().what,
-                     lock.error().hint.text);
+                     lock.error().hint);
     if (!keys.insert(lock->key).second)
       return failure(ErrorKind::usage, "--one-of has the item '" + item + "' twice",
                      "for several holders of each item, add --slots");

@@ -531,7 +531,7 @@ def test_follow_says_when_it_has_fallen_behind_a_whole_log(on_redis, client):
     follower.wait()
 
 
-@pytest.mark.parametrize("word", ["r" * 2500, '"\n' * 450])
+@pytest.mark.parametrize("word", ["r" * 2500, '"\x01' * 450], ids=["long", "long once escaped"])
 def test_a_command_that_is_cut_in_an_event_ends_in_dots(store, tmp_path, word):
     audit = tmp_path / "audit"
     assert store.run("run", "--audit-file", audit, "--record-command", "full", "n", "true", word).status == 0

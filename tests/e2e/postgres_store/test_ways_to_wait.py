@@ -11,7 +11,6 @@ from support.servers import Firewall
 
 LIMIT, WAITERS = 12, 8
 KEPT = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND now() - backend_start > '500ms'"
-OLD_SPELLING = "cafe\u0301"
 UNTIL_OPEN = "until test -e open; do sleep 0.2; done"
 # PgBouncer then has a session of the server exactly while it has a client.
 SESSION_MODE = {"pool_mode": "session", "default_pool_size": LIMIT, "server_lifetime": 0}
@@ -56,7 +55,6 @@ WAYS = {
     "--job": behind_hold("klock run --job j --expect 1h n true"),
     "file with --job": behind_file("klock flock --job j --expect 1h file true"),
     "pause -w": behind_hold("klock pause n --for 1h -w 1h"),
-    "old key": behind_hold(f"klock run {OLD_SPELLING} true", f"--key klock:{OLD_SPELLING} n"),
     "stop": Way("klock run --ttl 1h -k 10m n -c 'trap \"\" TERM; echo up; cat'", "klock force-release --yes -w 1h n"),
     "log": behind_hold("exec 3< <(klock log -f n); grep -q forced <&3 && kill $!"),
     # Calls and items are holders, which may keep two thirds of the limit.

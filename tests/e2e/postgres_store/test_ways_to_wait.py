@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Whatever a process waits for, it keeps to the budget of connections and logins, and replaces a silent connection."""
 import math
+import subprocess
 import time
 from typing import NamedTuple
 
@@ -10,7 +11,7 @@ from support.proc import SLOW, holds_for, wait_until
 from support.servers import Firewall
 
 LIMIT, WAITERS = 12, 8
-KEPT = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND now() - backend_start > '500ms'"
+KEPT = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND client_addr IS NOT NULL AND now() - backend_start > '500ms'"
 UNTIL_OPEN = "until test -e open; do sleep 0.2; done"
 # PgBouncer then has a session of the server exactly while it has a client.
 SESSION_MODE = {"pool_mode": "session", "default_pool_size": LIMIT, "server_lifetime": 0}
@@ -83,10 +84,21 @@ def keeps_budget(server, way):
             logins(server) - before <= WAITERS * math.ceil((time.monotonic() - begun) / 0.75))
 
 
+def add_sessions(klock, server, count):
+    """Idle sessions that count as klock's. They use the socket, so KEPT leaves them out."""
+    for _ in range(count):
+        klock.start_program(*server.psql_command(user="app"), env={"PGAPPNAME": "klock"}, stdin=subprocess.PIPE)
+    wait_until(lambda: server.sessions() >= count, what="they are connected")
+
+
 @pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
 def test_waiters_keep_the_budget_and_outlive_silent_connections(on_postgres, postgres, make_pgbouncer, way):
     assert on_postgres.run("run", "first", "true").status == 0
-    postgres.psql(f"ALTER ROLE app CONNECTION LIMIT {LIMIT}")
+    # An item keeps its pooled session if klock has at most four. On a busy host the items decide one after another, and
+    # without other sessions the last three would find that few.
+    others = 4 if way.pooled else 0
+    postgres.psql(f"ALTER ROLE app CONNECTION LIMIT {LIMIT + others}")
+    add_sessions(on_postgres, postgres, others)
     blocker = shells.start(on_postgres, way.block)
     wait_until(lambda: blocker.out, what="the way is blocked")
     with Firewall((make_pgbouncer(postgres, SESSION_MODE) if way.pooled else postgres).port) as firewall:

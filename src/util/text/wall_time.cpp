@@ -4,33 +4,32 @@
 #include <time.h>
 
 #include <array>
+#include <chrono>
 #include <cstdio>
+#include <ctime>
 
 namespace klock {
 namespace {
 
 constexpr std::int64_t k_year_10000_ms = 253'402'300'800'000;
 
-// Formats a time like "2026-11-29 17:53:00", with `between` separating the date from the time of day.
-std::string date_text(const tm& parts, char between) {
-  std::array<char, 96> text{};
-  std::snprintf(text.data(), text.size(), "%04d-%02d-%02d%c%02d:%02d:%02d", parts.tm_year + 1900,
-                parts.tm_mon + 1, parts.tm_mday, between, parts.tm_hour, parts.tm_min, parts.tm_sec);
-  return text.data();
-}
-
 bool has_four_digit_year(std::int64_t wall_ms) {
   return wall_ms >= 0 && wall_ms < k_year_10000_ms;
 }
 
-// Formats a UTC time. `part` is the fraction of the second, which is written with `digits` digits.
+// `part` is the fraction of the second, which is written with `digits` digits. gmtime_r(3) would read the
+// file of the local time zone, and add a hundredth to the time of a local run.
 std::string utc_text(std::int64_t wall_ms, std::int64_t part, int digits) {
-  const auto seconds = static_cast<time_t>(wall_ms / 1000);
-  tm parts{};
-  if (!has_four_digit_year(wall_ms) || !::gmtime_r(&seconds, &parts)) return {};
-  std::array<char, 32> fraction{};
-  std::snprintf(fraction.data(), fraction.size(), ".%0*lldZ", digits, static_cast<long long>(part));
-  return date_text(parts, 'T') + fraction.data();
+  if (!has_four_digit_year(wall_ms)) return {};
+  const std::chrono::sys_seconds time{std::chrono::seconds(wall_ms / 1000)};
+  const auto day = std::chrono::floor<std::chrono::days>(time);
+  const std::chrono::year_month_day date(day);
+  const auto second = static_cast<int>((time - day).count());
+  std::array<char, 128> text{};
+  std::snprintf(text.data(), text.size(), "%d-%02u-%02uT%02d:%02d:%02d.%0*dZ", int{date.year()},
+                unsigned{date.month()}, unsigned{date.day()}, second / 3600, second / 60 % 60, second % 60,
+                digits, static_cast<int>(part));
+  return text.data();
 }
 
 }  // namespace
@@ -39,7 +38,8 @@ std::string local_time(std::int64_t wall_ms) {
   const auto seconds = static_cast<time_t>(wall_ms / 1000);
   tm parts{};
   if (!has_four_digit_year(wall_ms) || !::localtime_r(&seconds, &parts)) return {};
-  return date_text(parts, ' ');
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%F %T", &parts)};
 }
 
 std::string utc_time(std::int64_t wall_ms) {

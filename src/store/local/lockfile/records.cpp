@@ -208,7 +208,9 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
   json.add("process", record.process);
   add_mode(json, record.mode);
   add_process_info(json, record.who, {48, 80, 80, 100});
-  if (json.text().size() >= k_wait_size) json.remove("group");
+  if (const std::string text = json.text(); text.size() < k_wait_size)
+    return file.write(wait_at(record.ticket), text);
+  json.remove("group");
   return file.write(wait_at(record.ticket), json.text());
 }
 

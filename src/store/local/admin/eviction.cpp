@@ -18,6 +18,7 @@ namespace {
 
 // A process reads a stop request within this time, even if it has no inotify watch and polls once a second.
 constexpr Duration k_reading_time = std::chrono::seconds(2);
+constexpr FixedHint k_told_to_stop{"it has been told to stop; check with ", "status", ""};
 
 // Opens the lock file and locks its byte `edit`, so that nobody else can remove the file or become its holder
 // while we have it open. Returns nullptr if there is no such file.
@@ -85,7 +86,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     if (!still) return Eviction::done;
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "the holder does not let go, and the lock file cannot be removed",
-                     FixedHint{"it has been told to stop; check with ", "status", ""});
+                     k_told_to_stop);
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }
@@ -167,7 +168,7 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
     if (gone) return Eviction::done;
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "the holder's process keeps " + cross_user.path() + " locked",
-                     FixedHint{"it has been told to stop; check with ", "status", ""});
+                     k_told_to_stop);
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }

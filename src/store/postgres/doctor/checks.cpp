@@ -15,7 +15,6 @@ using Verdict = std::optional<Finding>;
 constexpr int k_oldest_server = 10;
 // The waiters of a busy lock keep about this many connections.
 constexpr std::int64_t k_fewest_free_connections = 10;
-constexpr FixedHint k_run_script{"an administrator can run the SQL that ", "doctor --sql", " prints"};
 
 Finding fine(std::string what) {
   return {Severity::ok, "", std::move(what)};
@@ -172,7 +171,7 @@ std::string permissions_sql() {
 Verdict judge_permissions(const Row& row) {
   const std::string& missing = row[0];
   const auto danger = [](std::string what) {
-    return Finding{Severity::danger, "", std::move(what), k_run_script};
+    return Finding{Severity::danger, "", std::move(what), k_rights_hint};
   };
   if (!missing.empty() && row[1] != "t")
     return danger("klock's tables are missing (" + missing + "), and this user may not create them");

@@ -27,7 +27,6 @@ constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
 // durable.
 constexpr char k_durable[] = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning";
 constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off; SET LOCAL client_min_messages = warning";
-constexpr FixedHint k_rights_hint{"an administrator can run the SQL that ", "doctor --sql", " prints"};
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
 // of finding the record changed. A policy that hides rows would make a held lock look free; without row

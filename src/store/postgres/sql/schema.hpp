@@ -26,6 +26,7 @@ inline constexpr char k_publishes_new_tables[] =
     "(EXISTS (SELECT FROM pg_publication WHERE puballtables) AND EXISTS (SELECT FROM pg_replication_slots "
     "WHERE plugin = 'pgoutput' AND database = current_database()))";
 inline constexpr char k_no_row_security[] = "ALTER TABLE ... DISABLE ROW LEVEL SECURITY for klock's tables";
+inline constexpr FixedHint k_rights_hint{"an administrator can run the SQL that ", "doctor --sql", " prints"};
 
 inline constexpr char k_published[] =
     "klock's tables are missing, and new tables would stop the subscribers of a publication FOR ALL TABLES";

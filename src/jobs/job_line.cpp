@@ -129,6 +129,7 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
   const auto when = time_in_field(time);
   const auto event = parse_event_name(name);
   if (!when || !event || key.empty()) return std::nullopt;
+  // A stored line may lack the flag, and tell of a skip only by its reason.
   const bool found_done =
       flags.find('U') != flags.npos || reason == "the check of --unless says that the work";
   const JobLine::Kind kind = kind_of_line(*event, result, id, found_done, hold);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// GuardedCommand control for the klock process: who has the terminal, and suspending our process group. Each
-// call that needs the terminal opens it anew, as that is rare, and quietly does nothing without a terminal.
+// Job control for the klock process: who has the terminal, and suspending our process group. Each call that
+// needs the terminal opens it anew, as that is rare, and quietly does nothing without a terminal.
 #pragma once
 
 #include <sys/types.h>

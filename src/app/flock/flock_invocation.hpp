@@ -86,8 +86,8 @@ class FlockInvocation {
   // file's lock, hands `lock` to a keeper (unless it is lost), and returns true if the keeper has taken it
   // over. If klock has stopped the command or got a stop request, stops those processes instead, which can
   // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
-  // inherited descriptor are not stopped here. Resets `job`, but only once a keeper has relieved a guard that
-  // is staying. Adds to `end` what the failure or delay of a keeper means for the outcome.
+  // inherited descriptor are not stopped here. Resets `command`, but only once a keeper has relieved a guard
+  // that is staying. Adds to `end` what the failure or delay of a keeper means for the outcome.
   bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, CommandOutcome& end,
                  std::unique_ptr<GuardedCommand>& command);
 

@@ -45,8 +45,8 @@ class Release {
     not_ours  // only the release revealed that the hold was lost
   };
 
-  // Releases `lock`, and adds a stop request that it finds to `job`. Reports an unconfirmed release. Returns
-  // nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
+  // Releases `lock`, and adds a stop request that it finds to `outcome`. Reports an unconfirmed release.
+  // Returns nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
   std::optional<End> release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome, Instant until);
 
   // Writes the marker of --once, if the release has failed at that and --if-unavailable lets us wait.

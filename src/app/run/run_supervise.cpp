@@ -27,7 +27,7 @@ void report_acquisition(Run& run) {
   run.fallback.tell_fallback();
 }
 
-// Starts the next program of the job: the check of --unless, or the command itself.
+// Starts the next program of the run: the check of --unless, or the command itself.
 Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   LockSet& locks = *run.locks;
   auto supervisor = std::make_unique<Supervisor>(*run.command, locks, run.signals, run.context());
@@ -142,7 +142,7 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   auto work = run_check_and_command(run, can_lose_lock);
   run.output.end();
   if (!work) {
-    // Stop, wait, release: the job's destructor returns when the guard has stopped all that it has started.
+    // Stop, wait, release: the destructor returns when the guard has stopped all that it has started.
     run.command.reset();
     run.locks->give_up(work.error().what);
   }

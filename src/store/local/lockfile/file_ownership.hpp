@@ -14,9 +14,9 @@ enum class FileOwnership {
 };
 
 // A file that klock creates has the sticky bit, which takes no disk space and is there from the start. A file
-// without the bit is klock's if it has records and is not borrowed. A
-// file with other content is foreign, unless it has the bit and a name that begins with "klock:". Every file
-// in a default directory is klock's. The bit also keeps cleaners of temporary files away.
+// without the bit is klock's if it has records and is not borrowed. A file with other content is foreign,
+// unless it has the bit and a name that begins with "klock:". Every file in a default directory is klock's.
+// The bit also keeps cleaners of temporary files away.
 FileOwnership ownership_of(const LockFile& file);
 
 // Errors: refused, if the file is foreign.

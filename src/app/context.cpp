@@ -107,8 +107,10 @@ std::string lock_arguments(const std::string& name, const std::optional<std::str
   return before + shell_word(name) + (options.empty() ? "" : " " + options);
 }
 
-Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
+Result<Context> open_context(const RawValues& flags, std::string_view subcommand, bool has_key) {
   KLOCK_TRY(settings, load_settings(flags, subcommand));
+  // Another program that has held the key meanwhile leaves no trace.
+  if (has_key && !settings.on_gone.given()) settings.on_gone.value = OnGone::lost;
   Context context;
   context.say = Messenger(settings.verbosity.value);
   if (std::string warning = warning_of_sudo(flags, settings); !warning.empty())

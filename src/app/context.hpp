@@ -43,7 +43,8 @@ std::string lock_arguments(const std::string& name, const std::optional<std::str
                            const std::string& options = {});
 
 // Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
-Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
+// `has_key`: the line takes a lock by --key.
+Result<Context> open_context(const RawValues& flags, std::string_view subcommand, bool has_key = false);
 
 // A copy of `context` with a store object of its own, for a forked process. It repeats no warning.
 Context reopen_context(const Context& context);

@@ -295,7 +295,7 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   // Find the shell first, while our parent is still the process that called us.
   const auto shell = find_shell(request);
   if (!shell) return fail(shell.error());
-  const auto context = open_context(request.flags, "acquire");
+  const auto context = open_context(request.flags, "acquire", request.key.has_value());
   if (!context) return fail(context.error());
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();

@@ -69,7 +69,7 @@ int run(const RunRequest& request) {
   if (request.dry_run) return dry_run(request);
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, request.name, signals.error());
-  const auto context = open_context(request.flags, "run");
+  const auto context = open_context(request.flags, "run", request.key.has_value());
   if (!context) return conclude_without_settings(request, context.error());
   const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
   context->settings_list.show();

@@ -85,7 +85,7 @@ Duration kill_after_within_lease(const Settings& settings);
 // Returns kill-after as the user gave it, or else its full default, however short the lease is.
 Duration wanted_kill_after(const Settings& settings);
 
-// The lines that -v prints about the subcommand's settings, such as "ttl 15s (default)", followed by
+// The lines that -v prints about the subcommand's settings, such as "ttl 2m (default)", followed by
 // Settings::remarks. Option::told says which settings appear. Never shows a secret.
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand = "run");
 

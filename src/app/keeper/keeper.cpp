@@ -226,6 +226,7 @@ class Keeper {
     if (!is_dismissed()) tell("the lease is renewed again", {});
   }
   void on(const Reclaimed&) {
+    if (is_dismissed()) return on_klock_release();
     if (options_.context.store->capabilities().leases) tell(k_reclaimed_text, {});
   }
   void on(const StopAsked& asked) {

@@ -50,7 +50,7 @@ local function may_restore(token, fence, mode)
   if fence == '0' or (own and own.state == HoldState.cooldown) or redis.call('HGET', REQUESTS, id_of(token)) then return false end
   if not is_newest(token, fence) and not has_witness(token, fence, mode) then return false end
   local told = last_event(K, id_of(token))
-  return told ~= 'released' and told ~= 'lost'
+  return told ~= 'released' and told ~= 'lost' and told ~= 'forced'
 end
 
 -- Removes the stale records of holds that conflict with ours. Those holds had ended when ours began, but the server no longer

@@ -2,7 +2,7 @@
 #include "app/context.hpp"
 
 #include "app/settings/sandbox_warning.hpp"
-#include "app/settings/sudo_warning.hpp"
+#include "app/settings/sudo_doubt.hpp"
 #include "config/setting_table.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
@@ -40,11 +40,9 @@ void tell_once_of_full_disk(const Messenger& say, const std::string& name, const
 // events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say, bool warns = true) {
-  const Messenger warn = warns ? say : Messenger(-1);
-  auto store = open_store(url, settings.prefix.value,
-                          [warn](const Error& warning) { warn.tell(about({}, warning, {})); });
-  if (const auto gap = warn.verbose() ? exclusion_gap(url) : std::nullopt)
-    warn.explain(about({}, gap->what, store->describe(), gap->remedy.text));
+  auto store = open_store(url, settings.prefix.value);
+  if (const auto gap = warns && say.verbose() ? exclusion_gap(url) : std::nullopt)
+    say.explain(about({}, gap->what, store->describe(), gap->remedy.text));
   const std::string& file = settings.audit_file.value;
   if (store->capabilities().logs_events && file.empty()) return store;
   store->facets().jobs->on_lost_result(
@@ -68,6 +66,16 @@ RawValues store_options_of(const RawValues& flags, const Settings& settings) {
                                              : flag.value;
   }
   return options;
+}
+
+// Leaves only the doubts that are refusals, and makes warnings of the others.
+void keep_refusals(const RawValues& flags, Settings& settings) {
+  if (flags.contains(k_inherits_store)) settings.doubts.clear();
+  const Refusal least = settings.url_text.origin == Origin::flag ? Refusal::always : Refusal::unless_stated;
+  std::erase_if(settings.doubts, [&](const StoreDoubt& doubt) {
+    if (doubt.refusal < least) settings.warnings.push_back("warning: " + doubt.what + "; " + doubt.hint);
+    return doubt.refusal < least;
+  });
 }
 
 std::string option_words(const RawValues& options) {
@@ -113,8 +121,10 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (has_key && !settings.on_gone.given()) settings.on_gone.value = OnGone::lost;
   Context context;
   context.say = Messenger(settings.verbosity.value);
-  if (std::string warning = warning_of_sudo(flags, settings); !warning.empty())
-    settings.warnings.push_back(std::move(warning));
+  if (auto doubt = doubt_of_sudo(flags, settings)) settings.doubts.push_back(*std::move(doubt));
+  keep_refusals(flags, settings);
+  if (!settings.doubts.empty() && subcommand != "doctor")
+    return failure(ErrorKind::config, settings.doubts.front().what, settings.doubts.front().hint);
   for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);

@@ -43,6 +43,7 @@ std::string lock_arguments(const std::string& name, const std::optional<std::str
                            const std::string& options = {});
 
 // Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
+// Errors: those of load_settings(); config for a StoreDoubt, which only "doctor" finds in Settings::doubts.
 // `has_key`: the line takes a lock by --key.
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand, bool has_key = false);
 

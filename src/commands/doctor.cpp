@@ -108,11 +108,18 @@ int doctor(const DoctorRequest& request) {
     return written ? k_exit_ok : report_failure(context->say, "doctor", {}, written.error());
   }
   auto findings = context->store->diagnostics().examine(settings.ttl.value, context->deadline(), {});
-  if (!findings) return context->fail("doctor", findings.error());
+  if (!findings) {
+    const int status = context->fail("doctor", findings.error());
+    // A doubt may well be the cause of the error.
+    if (settings.doubts.empty()) return status;
+    findings = std::vector<Finding>();
+  }
   if (context->store->capabilities().host_only)
     findings->insert(findings->begin(),
                      {Severity::ok, "store", context->store->describe() + ", this host only"});
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
+  for (const StoreDoubt& doubt : settings.doubts) 
+    findings->push_back({Severity::danger, "settings", doubt.what + "; klock refuses to run", doubt.hint});
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);
   for (Finding& finding : *findings) finding.remedy = context->completed_hint(finding.remedy);

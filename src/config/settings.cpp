@@ -3,7 +3,7 @@
 
 #include "config/password_sources.hpp"
 #include "config/setting_table.hpp"
-#include "config/setting_warnings.hpp"
+#include "config/store_doubts.hpp"
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
 #include "util/exit_status.hpp"
@@ -126,7 +126,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
                    "write the key to a file, and name that file");
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
-  warn_of_settings(flags, values, settings);
+  find_store_doubts(values, settings);
   fit_waiting(settings, subcommand);
   if (!settings.kill_after.given()) settings.kill_after.value = kill_after_within_lease(settings);
   return settings;

@@ -46,6 +46,21 @@ inline constexpr char k_no_password[] = "no password";
 // password may go to any server.
 inline constexpr char k_password_url[] = "password url";
 
+// RawValues has an entry of this name if a caller's hold has the same name and store. That store needs no
+// further statement of the user's.
+inline constexpr char k_inherits_store[] = "inherits store";
+
+// When a StoreDoubt keeps klock from opening the store. `unless_stated`: except with --url. A doubt that is no
+// refusal is a warning.
+enum class Refusal { never, unless_stated, always };
+
+// A sign that the user means other locks than the settings give.
+struct StoreDoubt {
+  std::string what, hint;
+  Refusal refusal = Refusal::unless_stated;
+};
+inline constexpr char k_set_a_url[] = "set a URL, or for this host give --url local:";
+
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"
 
@@ -61,6 +76,7 @@ struct Settings {
   bool password_by_variable = false;  // a password came from a variable, or from a file that one names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
   std::vector<std::string> warnings;  // about settings that do not take effect as they are written
+  std::vector<StoreDoubt> doubts;
 };
 
 // Loads all settings. Priority, highest first: flags, the environment, the user's file, the system's file,

@@ -100,13 +100,57 @@ Status add_usual_files(RawValues& values) {
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
 }
 
-// Whether the url or the prefix, as `name` says, would be another if the file with `skipped` had been read.
-bool would_change(const RawValues& skipped, const RawValues& values, const std::string& name) {
-  const auto theirs = skipped.find(name);
-  if (theirs == skipped.end()) return false;
-  const auto ours = values.find(name);
-  if (ours == values.end()) return name == "url" || theirs->second.value != find_setting(name)->preset;
-  return ours->second.origin == Origin::system_file && ours->second.value != theirs->second.value;
+// Tells of a url or prefix that would be another if the files with `skipped` had been read. `cause` says why
+// they were not, and `way_out` how to have them read.
+std::optional<StoreDoubt> doubt_of_values(const RawValues& skipped, const RawValues& values,
+                                          const std::string& cause, const std::string& way_out) {
+  for (const std::string name : {"url", "prefix"}) {
+    const auto theirs = skipped.find(name);
+    if (theirs == skipped.end()) continue;
+    const auto ours = values.find(name);
+    const bool is_set = ours != values.end();
+    const bool is_url = name == "url";
+    if ((is_url ? with_usual_scheme(theirs->second.value) : theirs->second.value) ==
+        (is_set ? ours->second.value : find_setting(name)->preset))
+      continue;
+    // The prefix in a file belongs to the store of that file.
+    if (is_set && ours->second.origin != Origin::system_file) break;
+    return StoreDoubt{config_file_of(theirs->second) + " sets the " + name + ", but is not read, as " + cause,
+                      way_out + ", or give --" + name, is_set ? Refusal::never : Refusal::unless_stated};
+  }
+  return std::nullopt;
+}
+
+std::optional<StoreDoubt> doubt_of_named_file(const std::string& path, const RawValues& values) {
+  RawValues usual;
+  if (path == "/dev/null" || (values.contains("url") && values.contains("prefix")) || !add_usual_files(usual))
+    return std::nullopt;
+  return doubt_of_values(usual, values, path + " replaces it", "copy that line there");
+}
+
+std::optional<StoreDoubt> doubt_of_home(const RawValues& values) {
+  const std::string wanted = user_file();
+  const std::string own = account_of(geteuid()).home + k_file_in_home;
+  for (const std::string& path : {variable_text("HOME") + k_file_in_home, own}) {
+    RawValues skipped;
+    if (path == wanted || path == k_file_in_home ||
+        !add_file(path, Origin::user_file, Need::optional, ErrorKind::config, "", skipped))
+      continue;
+    const std::string cause = wanted.empty() ? "HOME is not set" : "HOME or XDG_CONFIG_HOME leads to " + wanted;
+    if (auto doubt = doubt_of_values(skipped, values, cause, "set HOME or KLOCK_CONFIG")) return doubt;
+  }
+  if (values.contains("url")) return std::nullopt;
+  const auto out_of_reach = [](const std::string& path, Refusal refusal) {
+    return StoreDoubt{"this user may not look for " + path + ", which may name a server", k_set_a_url, refusal};
+  };
+  if (is_covered(k_system_file)) return out_of_reach(k_system_file, Refusal::unless_stated);
+  if (access(wanted.c_str(), F_OK) == 0) return std::nullopt;
+  if (is_dangling(wanted.substr(0, wanted.rfind("/klock/")) + '/'))
+    return StoreDoubt{"a symbolic link on the way to " + wanted + " leads nowhere, so the store is this host",
+                      "restore its target, or remove the link", Refusal::never};
+  if ((own == wanted || wanted.empty()) && (is_in_others_home(own) || is_covered(own)))
+    return out_of_reach(own, Refusal::never);
+  return std::nullopt;
 }
 
 }  // namespace
@@ -141,51 +185,9 @@ std::vector<std::string> usual_config_paths() {
   return {k_system_file, user_file()};
 }
 
-std::string why_user_file_is_skipped(const RawValues& values) {
-  const auto url = values.find("url");
-  if (values.contains("config") || (url != values.end() && url->second.origin != Origin::system_file))
-    return {};
-  const std::string wanted = user_file();
-  if (access(wanted.c_str(), F_OK) == 0) return {};
-  if (url == values.end() && is_dangling(wanted.substr(0, wanted.rfind("/klock/")) + '/'))
-    return "a symbolic link on the way to " + wanted +
-           " leads nowhere, so the store is this host; restore its target, or remove the link";
-  std::string home = variable_text("HOME");
-  if (home + k_file_in_home == wanted || access((home + k_file_in_home).c_str(), F_OK) != 0)
-    home = account_of(geteuid()).home;
-  const std::string own = home + k_file_in_home;
-  const auto out_of_reach = [](const std::string& path) {
-    return "this user may not look for " + path +
-           ", so the store is this host; set KLOCK_URL, if only to local:";
-  };
-  if (url == values.end() && is_covered(k_system_file)) return out_of_reach(k_system_file);
-  if (url == values.end() && (own == wanted || wanted.empty()) && (is_in_others_home(own) || is_covered(own)))
-    return out_of_reach(own);
-  if (own == wanted || access(own.c_str(), F_OK) != 0) return {};
-  if (RawValues skipped; url != values.end() &&
-                         add_file(own, Origin::user_file, Need::optional, ErrorKind::config, "", skipped) &&
-                         !would_change(skipped, values, "url") && !would_change(skipped, values, "prefix"))
-    return {};
-  return (wanted.empty() ? "HOME is not set, so " + own + " is not read"
-                         : own + " is not read, as HOME or XDG_CONFIG_HOME leads to " + wanted) +
-         "; set HOME or KLOCK_CONFIG";
-}
-
-std::string why_usual_files_are_missed(const RawValues& values) {
+std::optional<StoreDoubt> doubt_of_skipped_files(const RawValues& values) {
   const auto named = values.find("config");
-  RawValues usual;
-  if (named == values.end() || named->second.value == "/dev/null" ||
-      (values.contains("url") && values.contains("prefix")) || !add_usual_files(usual))
-    return {};
-  const std::string& path = named->second.value;
-  if (would_change(usual, values, "url"))
-    return path + " has no url, and replaces the file that has one, so the store is this host; " +
-           "add the url, or url = \"local:\"";
-  // Another store is likely to have other locks on purpose.
-  if (usual.contains("url") && with_usual_scheme(usual.at("url").value) != values.at("url").value) return {};
-  if (!would_change(usual, values, "prefix")) return {};
-  return path +
-         " has no prefix, and replaces the file that has one, so the locks are different; add a prefix";
+  return named != values.end() ? doubt_of_named_file(named->second.value, values) : doubt_of_home(values);
 }
 
 }  // namespace klock

@@ -17,11 +17,9 @@ std::vector<std::string> config_paths(const RawValues& flags);
 // The same if no file is named: the system's file, and the user's or "".
 std::vector<std::string> usual_config_paths();
 
-// These two return a warning, with its advice, if a file that klock does not read may have given other locks
-// than `values` do, and "" otherwise. The first is for the .config/klock/klock.toml in the home directory
-// that /etc/passwd names, if HOME is not set or leads to no such file. The second is for the files that a
-// named file replaces. Blocking: they read files only.
-std::string why_user_file_is_skipped(const RawValues& values);
-std::string why_usual_files_are_missed(const RawValues& values);
+// Tells of a usual file that klock skips or cannot see, and that may have given other locks than `values` do.
+// klock skips a file if another is named, or if HOME or XDG_CONFIG_HOME leads elsewhere than /etc/passwd.
+// Blocking: reads files only.
+std::optional<StoreDoubt> doubt_of_skipped_files(const RawValues& values);
 
 }  // namespace klock

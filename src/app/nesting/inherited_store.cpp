@@ -34,11 +34,12 @@ bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
 }
 
 // Returns the holds that have `names` and do not contradict `flags` and `key`, in the order of `tokens`.
-// Returns none if `flags` and `key` already lead to all of these holds. With `heed_variables`, an environment
+// Returns none if `flags` and `key` already lead to all of these holds, and then adds k_inherits_store to
+// `flags`. With `heed_variables`, an environment
 // variable that has changed since the hold began counts like an option: `KLOCK_URL=other klock run NAME` asks
 // for another lock.
 std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
-                                       const std::vector<KnownToken>& tokens, const RawValues& flags,
+                                       const std::vector<KnownToken>& tokens, RawValues& flags,
                                        const std::optional<std::string>& key, bool heed_variables) {
   std::vector<InheritedHold> holds;
   const std::vector<HoldPlace> places = known_places();
@@ -54,7 +55,11 @@ std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
             {known, *there, its_key, place, has_others, there->size() != flags.size() || its_key != key});
     }
   // If all holds are where the request points anyway, return none, so that no store has to be asked.
-  if (std::ranges::none_of(holds, &InheritedHold::is_elsewhere)) holds.clear();
+  if (!holds.empty() && std::ranges::none_of(holds, &InheritedHold::is_elsewhere)) {
+    flags[k_inherits_store] = {};
+    return {};
+  }
+  for (InheritedHold& hold : holds) hold.flags[k_inherits_store] = {};
   return holds;
 }
 
@@ -87,7 +92,7 @@ Result<bool> is_lost_unnoticed(const InheritedHold& hold, const std::string& nam
 }
 
 // Like holds_named() for our callers' holds, the newest first.
-std::vector<InheritedHold> callers_holds(const std::vector<std::string>& names, const RawValues& flags,
+std::vector<InheritedHold> callers_holds(const std::vector<std::string>& names, RawValues& flags,
                                          const std::optional<std::string>& key) {
   std::vector<KnownToken> tokens = known_tokens();
   std::erase_if(tokens, [](const KnownToken& known) { return known.fallback != Fallback::none; });

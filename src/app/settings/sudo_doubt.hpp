@@ -5,12 +5,10 @@
 
 #include "config/settings.hpp"
 
-#include <string>
-
 namespace klock {
 
-// Returns a warning with its advice, or "". Under sudo it reads /proc and a file in the caller's home. Only
-// root can see the variables that sudo has dropped.
-std::string warning_of_sudo(const RawValues& flags, const Settings& settings);
+// Under sudo it reads /proc and a file in the caller's home. Only root can see the variables that sudo has
+// dropped.
+std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings);
 
 }  // namespace klock

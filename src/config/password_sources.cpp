@@ -153,7 +153,6 @@ Status take_password(Settings& settings, const RawValues& values) {
   if (const char* const password = variable_if_set("PGPASSWORD");
       password && by_variable && is_postgres && passwords[0]->empty()) {
     set_password(Secret(password));
-    std::get<PostgresUrl>(settings.url).has_pgpassword = true;
     settings.remarks.push_back("password from PGPASSWORD");
   }
   return {};

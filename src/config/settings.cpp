@@ -4,6 +4,8 @@
 #include "config/password_sources.hpp"
 #include "config/setting_table.hpp"
 #include "config/store_doubts.hpp"
+#include "config/url/postgres_url.hpp"
+#include "util/environment.hpp"
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
 #include "util/exit_status.hpp"
@@ -23,9 +25,26 @@ Status refuse_tls_flags(const Settings& settings, const char* example) {
   return {};
 }
 
+// Obeys a PGSSLMODE that demands TLS, so that the password is as safe as with psql. The variable may be meant for
+// the job's own database, so it never weakens a setting of klock's.
+void add_tls_variables(Settings& settings, PostgresUrl& url) {
+  const auto mode = parse_ssl_mode(variable_text("PGSSLMODE"));
+  if (mode < SslMode::require) return;
+  url.ssl_mode = std::max(url.ssl_mode, mode);
+  settings.libpq_variables.emplace_back("PGSSLMODE");
+  const char* const authority = variable_if_set("PGSSLROOTCERT");
+  if (authority == nullptr || !url.tls.ca.empty()) return;
+  settings.libpq_variables.emplace_back("PGSSLROOTCERT");
+  url.trusts_system = authority == std::string_view("system");
+  if (url.trusts_system)
+    url.ssl_mode = SslMode::verify_full;
+  else
+    url.tls.ca = authority;
+}
+
 // Adds klock's TLS settings to those in the URL. A flag replaces the URL's parameter; any other setting only
 // fills a gap. If the URL has no sslmode, each of these settings asks for a verified server, as with Redis.
-Status add_tls_settings(const Settings& settings, PostgresUrl& url) {
+Status add_tls_settings(Settings& settings, PostgresUrl& url) {
   const bool has_tcp =
       std::any_of(url.hosts.begin(), url.hosts.end(), [](const auto& host) { return !host.is_socket(); });
   if (!has_tcp || url.ssl_mode.value_or(SslMode::require) < SslMode::require)
@@ -39,9 +58,10 @@ Status add_tls_settings(const Settings& settings, PostgresUrl& url) {
     url.tls.key = settings.tls_key.value;
   }
   url.tls.server_name = settings.tls_server_name.value;
-  if (!url.ssl_mode &&
-      (settings.tls_ca.given() || settings.tls_cert.given() || settings.tls_server_name.given()))
+  if (url.ssl_mode) return {};
+  if (settings.tls_ca.given() || settings.tls_cert.given() || settings.tls_server_name.given())
     url.ssl_mode = SslMode::verify_full;
+  add_tls_variables(settings, url);
   return {};
 }
 
@@ -151,6 +171,7 @@ Status check_kill_after(const Settings& settings) {
 
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand) {
   std::vector<std::string> lines = setting_lines(settings, subcommand);
+  for (const std::string_view variable : settings.libpq_variables) lines.push_back(std::string(variable) + " applies");
   lines.insert(lines.end(), settings.remarks.begin(), settings.remarks.end());
   return lines;
 }

@@ -77,6 +77,7 @@ struct Settings {
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
   std::vector<std::string> warnings;  // about settings that do not take effect as they are written
   std::vector<StoreDoubt> doubts;
+  std::vector<std::string_view> libpq_variables;  // those for TLS that `url` obeys
 };
 
 // Loads all settings. Priority, highest first: flags, the environment, the user's file, the system's file,

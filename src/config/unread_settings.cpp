@@ -23,7 +23,8 @@ constexpr std::string_view k_other_variables =
 }  // namespace
 
 std::vector<std::string> unread_variables(const Settings& settings) {
-  const std::vector<std::string_view> read = setting_variables();
+  std::vector<std::string_view> read = setting_variables();
+  read.insert(read.end(), settings.libpq_variables.begin(), settings.libpq_variables.end());
   const bool is_postgres = std::holds_alternative<PostgresUrl>(settings.url);
   std::set<std::string> names;
   for (char** entry = environ; *entry != nullptr; ++entry) {

@@ -8,14 +8,13 @@
 
 namespace klock {
 
-std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix,
-                                      const std::function<void(const Error&)>& warn) {
+std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix) {
   if (const auto* local = std::get_if<LocalUrl>(&url)) return open_local_store(local->directory, prefix);
   if (const auto* sentinel = std::get_if<SentinelUrl>(&url)) return open_redis_store(*sentinel, prefix);
   if (const auto* cluster = std::get_if<ClusterUrl>(&url)) return open_redis_store(*cluster, prefix);
   if (const auto* redlock = std::get_if<RedlockUrl>(&url)) return open_redlock_store(*redlock, prefix);
   if (const auto* postgres = std::get_if<PostgresUrl>(&url))
-    return open_postgres_store(*postgres, prefix, warn);
+    return open_postgres_store(*postgres, prefix);
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 

@@ -10,9 +10,8 @@
 namespace klock {
 
 // Touches nothing: no directory is made and no byte is sent before the store's first call. The store's list()
-// shows only the locks under `prefix`. `warn` gets what a login has shown, from any thread.
-std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix,
-                                      const std::function<void(const Error&)>& warn = {});
+// shows only the locks under `prefix`.
+std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
 
 // The SQL with which an administrator prepares the database for the user of `url`. Contacts nothing. Errors:
 // usage if the store is no database, config.

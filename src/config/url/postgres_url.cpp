@@ -318,9 +318,7 @@ OrMistake<std::vector<PostgresHost>> hosts_in(Parameters& parameters) {
 }
 
 OrMistake<void> take_tls_parameters(Parameters& parameters, PostgresUrl& url) {
-  const std::vector<std::string_view> modes = items_of(k_ssl_modes);
-  if (const auto mode = std::find(modes.begin(), modes.end(), parameters["sslmode"]); mode != modes.end())
-    url.ssl_mode = static_cast<SslMode>(mode - modes.begin());
+  url.ssl_mode = parse_ssl_mode(parameters["sslmode"]);
   if (parameters["sslaccept"] == "strict" && url.ssl_mode != SslMode::disable)
     url.ssl_mode = SslMode::verify_full;
   url.tls = {parameters["sslrootcert"], parameters["sslcert"], parameters["sslkey"]};
@@ -335,6 +333,12 @@ OrMistake<void> take_tls_parameters(Parameters& parameters, PostgresUrl& url) {
 }
 
 }  // namespace
+
+std::optional<SslMode> parse_ssl_mode(std::string_view text) {
+  const std::vector<std::string_view> modes = items_of(k_ssl_modes);
+  const auto mode = std::ranges::find(modes, text);
+  return mode != modes.end() ? std::optional(static_cast<SslMode>(mode - modes.begin())) : std::nullopt;
+}
 
 bool is_postgres_url(std::string_view text) {
   return text.starts_with(k_postgres_start);

@@ -11,6 +11,9 @@
 
 namespace klock {
 
+// nullopt: `text` is no value of sslmode.
+std::optional<SslMode> parse_ssl_mode(std::string_view text);
+
 // Whether `text` begins with "postgres://".
 bool is_postgres_url(std::string_view text);
 

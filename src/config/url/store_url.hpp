@@ -67,12 +67,11 @@ struct PostgresHost {
 // The values of libpq's sslmode, from the weakest to the strongest.
 enum class SslMode { disable, allow, prefer, require, verify_ca, verify_full };
 
-// A PostgreSQL database. An empty member means libpq's default, but never a value from a PG* variable.
+// A PostgreSQL database. An empty member means libpq's default. libpq itself reads no PG* variable.
 struct PostgresUrl {
   std::vector<PostgresHost> hosts;  // at least one; of several, the one that accepts writes is used
   std::string user;
   Password password;
-  bool has_pgpassword = false;  // the password is that of PGPASSWORD
   std::string database;
   std::string passfile;  // the file to use in place of ~/.pgpass
   std::optional<SslMode> ssl_mode;

@@ -35,9 +35,9 @@ class Store final : public LockStore,
                     ReportStore,
                     Connections {
  public:
-  Store(const PostgresUrl& url, const std::string& prefix, const std::function<void(const Error&)>& warn)
+  Store(const PostgresUrl& url, const std::string& prefix)
       : LockStore(k_capabilities),
-        target_(make_target(url, warn)),
+        target_(make_target(url)),
         description_(target_ ? (*target_)->describe : describe_postgres_url(url)),
         prefix_(prefix),
         backend_(connection_, prefix) {}
@@ -248,9 +248,8 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
 }  // namespace klock::postgres
 
 std::unique_ptr<klock::LockStore> klock::open_postgres_store(const PostgresUrl& url,
-                                                             const std::string& prefix,
-                                                             const std::function<void(const Error&)>& warn) {
-  return std::make_unique<postgres::Store>(url, prefix, warn);
+                                                             const std::string& prefix) {
+  return std::make_unique<postgres::Store>(url, prefix);
 }
 
 klock::Result<std::string> klock::postgres_setup_sql(const PostgresUrl& url) {

@@ -11,8 +11,7 @@
 namespace klock {
 
 // Sends nothing. If `url` cannot be used, each call of the store fails with the reason.
-std::unique_ptr<LockStore> open_postgres_store(const PostgresUrl& url, const std::string& prefix,
-                                               const std::function<void(const Error&)>& warn = {});
+std::unique_ptr<LockStore> open_postgres_store(const PostgresUrl& url, const std::string& prefix);
 
 // See setup_sql().
 Result<std::string> postgres_setup_sql(const PostgresUrl& url);

@@ -146,8 +146,6 @@ Io<void> Connection::open(Instant deadline, Interrupt interrupt) {
   PQsetNoticeReceiver(handle_.get(), note_unreplicated, &is_unreplicated_);
   owner_ = getpid();
   socket_inode_ = inode_of(PQsocket(handle_.get()));
-  if (const LoginFacts login = login_facts(); login.used_password && *PQhostaddr(handle_.get()) != '\0')
-    warn_of_weak_login(*target_, login.encrypted);
   return {};
 }
 

@@ -132,7 +132,8 @@ constexpr const char* k_use_scram = "let pg_hba.conf ask this user for a passwor
 // libpq's own messages. klock sets no locale, so they are in English.
 constexpr Meaning k_libpq_errors[] = {
     {"", "does not support SSL", ErrorKind::protocol, "the server does not offer TLS",
-     "turn ssl on there, or use sslmode=disable for an unencrypted connection"},
+     "turn ssl on there, or use sslmode=disable for an unencrypted connection, which also overrides "
+     "PGSSLMODE"},
     {"", "channel binding", ErrorKind::refused,
      "the server cannot bind the login to TLS (channel_binding=require)",
      "that needs TLS, and scram-sha-256 in pg_hba.conf"},

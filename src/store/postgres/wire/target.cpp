@@ -90,8 +90,7 @@ Status choose_tls_files(PostgresUrl& url) {
 
 }  // namespace
 
-Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url,
-                                                  std::function<void(const Error&)> warn) {
+Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url) {
   const auto target = std::make_shared<Target>();
   PostgresUrl& full = target->url = url;
   if (full.user.empty()) full.user = account_of(geteuid()).name;
@@ -103,22 +102,7 @@ Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url,
   KLOCK_CHECK(choose_tls_files(full));
   for (std::string* const path : {&full.passfile, &full.tls.ca, &full.tls.certificate}) make_absolute(*path);
   target->describe = describe_postgres_url(full);
-  if (!url.ssl_mode && (url.has_pgpassword || !full.passfile.empty()))
-    target->ignored_ssl_mode = variable_text("PGSSLMODE");
-  target->warn = std::move(warn);
   return target;
-}
-
-void warn_of_weak_login(const Target& target, bool is_encrypted) {
-  const std::string& asked = target.ignored_ssl_mode;
-  const bool is_weaker = (asked == "require" && !is_encrypted) ||
-                         (asked == "verify-ca" && target.url.ssl_mode < SslMode::verify_ca) ||
-                         (asked == "verify-full" && target.url.ssl_mode < SslMode::verify_full);
-  if (!is_weaker || !target.warn || target.has_warned.exchange(true)) return;
-  target.warn({ErrorKind::config,
-               "warning: klock does not read PGSSLMODE=" + asked + ", and has logged in without " +
-                   (is_encrypted ? "that check" : "TLS") + " (" + target.describe + ")",
-               "add sslmode=" + asked + " to the URL"});
 }
 
 }  // namespace klock::postgres

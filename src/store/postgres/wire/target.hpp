@@ -7,7 +7,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 
@@ -22,18 +21,10 @@ struct Target {
   // The index of the host to try first: the last one that worked, so that a dead host costs time only once.
   mutable std::atomic<std::size_t> first_host = 0;
   mutable std::atomic<bool> has_worked = false;  // a login has succeeded
-  // PGSSLMODE, if psql would obey it with this URL, and the password comes from libpq's sources; else empty.
-  std::string ignored_ssl_mode;
-  std::function<void(const Error&)> warn;  // may be empty
-  mutable std::atomic<bool> has_warned = false;
 };
-
-// Call it after a login by password over TCP. Warns once if the connection is weaker than PGSSLMODE asks.
-void warn_of_weak_login(const Target& target, bool is_encrypted);
 
 // `url` is Settings::url, which has the password and the TLS settings. Looks whether libpq's files in the
 // home directory exist, and sends nothing. Errors: config.
-Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url,
-                                                  std::function<void(const Error&)> warn = {});
+Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url);
 
 }  // namespace klock::postgres

@@ -156,7 +156,7 @@ std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback 
 int report_failure(const Messenger& say, const std::string& name, const std::string& store,
                    const Error& error) {
   const std::string text = about(name, error, store);
-  if (error.kind == ErrorKind::usage || error.kind == ErrorKind::config)
+  if (error.kind == ErrorKind::usage || exit_status(error.kind) == k_exit_config)
     say.usage(text);
   else
     say.tell(text);

@@ -41,7 +41,7 @@ std::optional<T> from_text(const Option& row, std::string_view text) {
   } else if constexpr (std::is_same_v<T, Duration>) {
     return parse_duration(text, row.value.longest);
   } else if constexpr (std::is_same_v<T, bool>) {
-    return text == "1" || text == "0" ? std::optional(text == "1") : std::nullopt;
+    return has_item("1, true, 0, false", text) ? std::optional(has_item("1, true", text)) : std::nullopt;
   } else if constexpr (std::is_integral_v<T>) {
     return to_number<T>(text);
   } else if constexpr (std::is_enum_v<T>) {

@@ -3,11 +3,11 @@
 
 #include "config/password_sources.hpp"
 #include "config/setting_table.hpp"
+#include "config/sources.hpp"
 #include "config/store_doubts.hpp"
 #include "config/url/postgres_url.hpp"
-#include "util/environment.hpp"
-#include "config/sources.hpp"
 #include "config/values/duration.hpp"
+#include "util/environment.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>
@@ -25,8 +25,8 @@ Status refuse_tls_flags(const Settings& settings, const char* example) {
   return {};
 }
 
-// Obeys a PGSSLMODE that demands TLS, so that the password is as safe as with psql. The variable may be meant for
-// the job's own database, so it never weakens a setting of klock's.
+// Obeys a PGSSLMODE that demands TLS, so that the password is as safe as with psql. The variable may be meant
+// for the job's own database, so it never weakens a setting of klock's.
 void add_tls_variables(Settings& settings, PostgresUrl& url) {
   const auto mode = parse_ssl_mode(variable_text("PGSSLMODE"));
   if (mode < SslMode::require) return;
@@ -73,6 +73,7 @@ Status take_url(Settings& settings, const RawValues& values) {
   settings.url = *std::move(url);
   bool in_the_clear = false;
   for (RedisUrl* const server : servers_of(settings.url)) {
+    server->allows_eviction = settings.allow_eviction.value;
     in_the_clear = !server->tls;  // either all servers of a URL use TLS, or none does
     if (in_the_clear) continue;
     server->tls = TlsSettings{settings.tls_ca.value, settings.tls_cert.value, settings.tls_key.value,
@@ -171,7 +172,8 @@ Status check_kill_after(const Settings& settings) {
 
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand) {
   std::vector<std::string> lines = setting_lines(settings, subcommand);
-  for (const std::string_view variable : settings.libpq_variables) lines.push_back(std::string(variable) + " applies");
+  for (const std::string_view variable : settings.libpq_variables)
+    lines.push_back(std::string(variable) + " applies");
   lines.insert(lines.end(), settings.remarks.begin(), settings.remarks.end());
   return lines;
 }

@@ -35,6 +35,7 @@ constexpr int exit_status(ErrorKind kind) {
     case ErrorKind::usage:
       return k_exit_usage;
     case ErrorKind::config:
+    case ErrorKind::evicting:
       return k_exit_config;
     case ErrorKind::unreachable:
     case ErrorKind::not_ready:

@@ -15,6 +15,7 @@ namespace klock {
 enum class ErrorKind {
   usage,        // the command line is wrong                      64
   config,       // a file or the environment is wrong             78
+  evicting,     // the store drops keys, so it gives no lock      78
   unreachable,  // the store gave no usable answer in time        69
   not_ready,    // the store is there, but takes no locks now     69
   unsafe,       // the store keeps the lock less safely than asked 69

@@ -161,7 +161,7 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
   }
   // The store has answered, even if only that the claim does not fit the lock's holders.
   if (acquisition ? !std::holds_alternative<Interrupted>(*acquisition)
-                  : acquisition.error().kind == ErrorKind::config)
+                  : exit_status(acquisition.error().kind) == k_exit_config)
     wait.store_expectation(Duration::max());
   record_no_work(run);
   KLOCK_TRY(result, std::move(acquisition));

@@ -36,6 +36,7 @@ struct RedisUrl {
   std::string socket_path;  // the socket of a unix:// URL; empty for TCP
   int database = 0;
   std::optional<TlsSettings> tls = {};  // nullopt: no TLS
+  bool allows_eviction = false;         // take locks there even if the server has evicted keys
 };
 
 // A Redis master whose address is looked up through Sentinels.

@@ -49,7 +49,7 @@ struct ValueForm {
   std::string refusal(std::string_view text) const;  // the error text, such as "'x' is not a duration"
 };
 
-inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "1 or 0"};
+inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "true, false, 1 or 0"};
 
 // The headings of --help, in order.
 enum class Heading {

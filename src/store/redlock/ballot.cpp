@@ -8,8 +8,8 @@ namespace {
 
 // The kinds of error that the user can do something about. no_quorum() reports the first of these kinds whose
 // errors alone prevent a majority.
-constexpr std::array<ErrorKind, 3> k_actionable_kinds{ErrorKind::refused, ErrorKind::config,
-                                                      ErrorKind::system};
+constexpr std::array k_actionable_kinds{ErrorKind::refused, ErrorKind::config, ErrorKind::evicting,
+                                        ErrorKind::system};
 
 // Returns "; A, B: no answer" for the servers A and B that have an error, or "" if none has. Call it only if
 // no error has a text.

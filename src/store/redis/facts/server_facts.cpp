@@ -158,7 +158,8 @@ Finding judge_eviction(const ServerFacts& facts) {
                      ": when memory is full, held locks are evicted and a second client can take them; marks "
                      "are evicted too, and their work runs again";
   if (const Number evicted = facts.info_number("evicted_keys"); evicted && *evicted > 0)
-    what += " (" + with_unit(*evicted, "key") + " evicted so far)";
+    what +=
+        " (" + with_unit(*evicted, "key") + " evicted so far, so klock gives no lock without allow-eviction)";
   return {Severity::danger, "eviction", what, remedy};
 }
 

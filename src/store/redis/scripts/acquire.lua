@@ -265,11 +265,14 @@ if ONCE ~= K and not (place and holder_of(token)) then
 end
 local covered = not place and join()
 if covered then return covered end
-local pause = Arg.changes_mode == Flag.no and not (place and holder_of(token)) and redis.pcall('GET', PAUSE)
+local is_new_work = Arg.changes_mode == Flag.no and not (place and holder_of(token))
+local pause = is_new_work and redis.pcall('GET', PAUSE)
 if type(pause) == 'string' and pause ~= '' then
   if how ~= How.vote then log_no_lock('timed_out', 'it is paused') end
   return {'paused', pause}
 end
+refusal = is_new_work and refusal_for_eviction()
+if refusal then return refusal end
 if place then return hold_or_undo(place) end
 if held == 'several' and mode == 'shared' and Arg.passes_queue == Flag.yes then return hold_or_undo(nil) end
 -- A fence shows that the holder has been back. One slot holder that is back does not show that all are.

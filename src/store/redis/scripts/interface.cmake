@@ -50,7 +50,7 @@ klock_values(Whose
 # The parts of every script that gets the keys of a lock.
 set(lock_parts BASE base keys wake LIBRARY open log common queue holds restore REPLY_BY with_notes)
 
-klock_script(acquire Acquire ${lock_parts} FAST_PATH short_acquire
+klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire
   ARGUMENTS
     token
     ttl           # ms
@@ -69,6 +69,7 @@ klock_script(acquire Acquire ${lock_parts} FAST_PATH short_acquire
     downgrades    # Flag: see Claim::downgrades
     changes_mode  # Flag: see Claim::changes_mode
     in_series     # Flag: see Claim::in_series
+    allows_eviction  # Flag: see RedisUrl::allows_eviction
   LIST
     ancestors     # the tokens of our ancestors' holds
 )
@@ -160,3 +161,5 @@ klock_script(change_jobs ChangeJobs
 )
 
 klock_script(signal Signal)
+
+klock_script(check_access CheckAccess BASE eviction ARGUMENTS allows_eviction)

@@ -27,7 +27,7 @@ local asked, fit = pcall(function()
          may('PUBLISH', channel_of(token), '') and
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
-if not asked or not fit then break end
+if not asked or not fit or refusal_for_eviction() then break end
 -- This is the first write, which a server refuses if it is out of memory or not in charge. The new fence is
 -- the clock's time. If that is not greater than the last fence, the write is undone.
 local fence = text(now_us)

@@ -2,6 +2,8 @@
 #include "store/redis/session/access_check.hpp"
 
 #include "store/redis/schema/keys.hpp"
+#include "store/redis/schema/scripts.hpp"
+#include "store/redis/session/session_support.hpp"
 #include "store/redis/session/transaction_session.hpp"
 
 namespace klock::redis {
@@ -17,7 +19,8 @@ Status check_access(const Topology& topology, const std::string& prefix, const C
 
   std::vector<std::string_view> script = keys.own();
   const std::string count = std::to_string(script.size());
-  script.insert(script.begin(), {"EVAL", "return 1", count});
+  script.insert(script.begin(), {"EVAL", scripts::CheckAccess::k_script.text, count});
+  script.push_back(allows_eviction(topology) || !claim.ancestors.empty() ? Flag::yes : Flag::no);
   const auto ran = client.command(script, deadline, interrupt);
   if (ran) return {};
   const Error& error = ran.error().error;

@@ -69,6 +69,7 @@ ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix
       token_(claim_.token.value),
       hold_mode_(mode_),
       keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
+      allows_eviction_(allows_eviction(topology)),
       always_probes_(role_check(topology, claim_).has_value()),
       client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_), idle) {}
 
@@ -97,6 +98,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .downgrades = flag(claim_.downgrades),
                                    .changes_mode = flag(claim_.changes_mode),
                                    .in_series = flag(claim_.in_series),
+                                   .allows_eviction = flag(allows_eviction_),
                                    .ancestors = ancestors};
   ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   call.subscribe = how == How::enqueue;

@@ -96,6 +96,7 @@ class ScriptSession final : public Hold {
   bool one_of_several_ = false;  // part of a Redlock; see vote()
   bool adds_ = false;            // renew() and release() add a missing hold; see assume_hold()
   bool silent_ = false;          // the release is not logged
+  const bool allows_eviction_;
   // Whether an attempt with How::no_wait sends a probe (role_check.hpp), as all other attempts do. It becomes
   // true when the script asks for a probe.
   bool always_probes_;

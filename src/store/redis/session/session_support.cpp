@@ -17,6 +17,14 @@ std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim
   return std::nullopt;
 }
 
+bool allows_eviction(const Topology& topology) {
+  if (const auto* const sentinel = std::get_if<SentinelUrl>(&topology))
+    return sentinel->server.allows_eviction;
+  if (const auto* const cluster = std::get_if<ClusterUrl>(&topology))
+    return cluster->nodes.front().allows_eviction;
+  return std::get<RedisUrl>(topology).allows_eviction;
+}
+
 Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
                                          Interrupt interrupt) {
   for (Backoff pauses = store_pauses();;) {

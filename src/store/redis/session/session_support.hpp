@@ -31,6 +31,8 @@ std::string_view entry_state(const Claim& claim);
 // the URL names a user and is not that of a Cluster.
 std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim);
 
+bool allows_eviction(const Topology& topology);  // see RedisUrl::allows_eviction
+
 // Converts a fault into a result: an interrupt gives the outcome `interrupted`, and any other fault an error.
 template <class Outcome, class Value>
 Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {

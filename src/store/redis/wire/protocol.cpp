@@ -21,6 +21,7 @@ constexpr const char* k_wrong_login_hint =
     "check the user and the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_needless_login_hint =
     "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
+constexpr const char* k_throttled = "the server takes no login just now";
 constexpr FixedHint k_acl_hint{"", "doctor",
                                " shows which rights are missing; see Rights in Redis in klock-stores(7)"};
 constexpr FixedHint k_renamed_hint{"was it renamed or disabled? ", "doctor", " shows which one"};
@@ -41,6 +42,13 @@ constexpr Meaning k_meanings[] = {
      k_needless_login_hint, false},
     {"ERR Client sent AUTH", Cause::final, ErrorKind::refused,
      "the server has no password, but klock was given one", k_needless_login_hint, false},
+    // ElastiCache, while IAM throttles or the engine is overloaded.
+    {"ERR service is not available", Cause::later, ErrorKind::not_ready, k_throttled, "try again later",
+     false},
+    {"ERR IAM Authentication service is not available", Cause::later, ErrorKind::not_ready, k_throttled,
+     "try again later", false},
+    {"ERR Exceeded limit of IAM Authentication requests", Cause::later, ErrorKind::not_ready, k_throttled,
+     "try again later", false},
     {"NOPERM", Cause::no_permission, ErrorKind::refused, "the server forbids it", k_acl_hint, true},
     {"ERR The user executing the script", Cause::no_permission, ErrorKind::refused, "the server forbids it",
      k_acl_hint, true},

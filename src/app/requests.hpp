@@ -70,6 +70,9 @@ struct FlockRequest : RunRequest {
   bool unlock = false;   // -u: unlock instead of locking
   bool close = false;    // -o: the command does not inherit the locked descriptor
   bool verbose = false;  // --verbose, as flock(1) has it
+
+  // `flock FD` without -n or -w cannot fail under flock(1), so many scripts ignore its status.
+  bool may_be_unchecked() const { return !wait && command.empty() && !shell_command; }
 };
 
 struct OnceRequest {

@@ -15,6 +15,7 @@
 #include "commands/commands.hpp"
 #include "flock/file_tags.hpp"
 #include "holder/identity.hpp"
+#include "proc/file_locks.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/backoff.hpp"
@@ -66,17 +67,32 @@ int unlock_file(const FlockRequest& request, const FlockFile& file) {
   return become_command(request);
 }
 
+// Call it after an error. A script that goes on regardless is then no worse off than with flock(1).
+void lock_for_unchecked_line(const FlockRequest& request, FlockFile& file) {
+  if (!request.may_be_unchecked()) return;
+  // A downgrade behind the back of the keeper would end its hold in the store.
+  if (const auto held = lock_of_descriptor(0, file.fd()); held && !held->shared) return;
+  static_cast<void>(file.lock(request.mode == Mode::shared, k_never));
+}
+
 class Flock {
  public:
   Flock(const FlockRequest& request, const Context& context, FlockFile& file)
-      : request_(request), context_(context), file_(file) {}
+      : request_(request), context_(context), file_(file) {
+    sigprocmask(SIG_SETMASK, nullptr, &mask_for_file_);
+  }
 
   ExitResult go() { return report_if_failed(command_of(request_).empty() ? lock_in_keeper() : lock()); }
 
  private:
   ExitResult report_if_failed(const Result<ExitResult>& end) const {
-    if (end) return *end;
-    return {(fallback_ ? fallback_->context() : context_).fail(request_.name, end.error())};
+    // An overdue in klock.toml does not show that the script checks the status.
+    if (end && (end->status != k_exit_overdue || !context_.settings.overdue.from_file())) return *end;
+    const int status =
+        end ? end->status : (fallback_ ? fallback_->context() : context_).fail(request_.name, end.error());
+    sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
+    lock_for_unchecked_line(request_, file_);
+    return {status};
   }
 
   // For an invocation without a command: forks a child that takes both locks and becomes the keeper, and
@@ -99,6 +115,7 @@ class Flock {
       const sigset_t give_up = only(k_give_up);
       sigprocmask(SIG_SETMASK, &signals.original_mask(), nullptr);
       sigprocmask(SIG_UNBLOCK, &give_up, nullptr);
+      sigdelset(&mask_for_file_, k_give_up);
       prctl(PR_SET_PDEATHSIG, k_give_up);
       ready_ = std::move(keeper.socket);
       _exit(getppid() == front ? report_if_failed(lock()).status : k_exit_system);
@@ -198,8 +215,8 @@ class Flock {
       WaitPolicy policy = wait_policy(context.settings, BootClock::now());
       policy.is_own = [&](const Busy& busy) { return own.is_in_the_way(context, claim, busy); };
       policy.is_overdue = [&](Busy& busy) { return overdue.check(context, claim, busy, interrupt); };
-      fallback.observe(policy);
       invocation.fit(policy);
+      fallback.observe(policy);
       WaitProgress waiting(context, lock.name, BootClock::now());
       attempts = invocation.acquire(*context.store, claim);
       return acquire(*attempts, policy, interrupt, std::ref(waiting));
@@ -256,7 +273,11 @@ int flock_command(const FlockRequest& request) {
   if (!file) return report_failure(request.flags, request.name, file.error());
   if (request.unlock) return unlock_file(request, *file);
   auto context = open_context(request.flags, "flock");
-  if (!context) return report_failure(request.flags, request.name, context.error());
+  if (!context) {
+    const int status = report_failure(request.flags, request.name, context.error());
+    lock_for_unchecked_line(request, *file);
+    return status;
+  }
   Settings& settings = context->settings;
   settings.conflict_exit_code.value = request.busy_status;
   // With a store of this host only, the file's lock does the excluding, so a missing record is simply

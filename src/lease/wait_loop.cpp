@@ -64,6 +64,11 @@ class Wait {
   bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
   bool waits_out_errors() const { return busy_ || (policy_.waits_for_store && policy_.wait); }
 
+  bool insists_after(ErrorKind kind) const {
+    return policy_.insists && (kind == ErrorKind::evicting || kind == ErrorKind::not_ready ||
+                               (kind == ErrorKind::unreachable && !policy_.falls_back));
+  }
+
   // A stall that ends before our request times out is an outage too. If the holder's lease has run out, the
   // stall may have begun long before the request, so any delay counts.
   bool is_late_grant(const Attempt& attempt, Instant sent) const {
@@ -184,14 +189,16 @@ class Wait {
   }
 
   // Gives up after an error, or pauses before the next attempt. A permanent error or the time limit always
-  // ends the wait. Without WaitPolicy::waits_for_store, we also give up if the store has never answered, or
-  // has been unreachable for WaitPolicy::reconnect.
+  // ends the wait. WaitPolicy::insists is the exception. Without WaitPolicy::waits_for_store, we also give up
+  // if the store has never answered, or has been unreachable for WaitPolicy::reconnect.
   End after_error(Duration cancel_time) {
     end_ = {EventKind::gave_up, error_.what};
     const Instant now = BootClock::now();
     const bool away_too_long =
         away_since_ && !policy_.waits_for_store && now - *away_since_ >= policy_.reconnect;
-    if (!waits_out_errors() || away_too_long || now >= policy_.limit || !is_transient(error_.kind)) {
+    const bool gives_up =
+        !waits_out_errors() || away_too_long || now >= policy_.limit || !is_transient(error_.kind);
+    if (gives_up && !insists_after(error_.kind)) {
       acquisition_.cancel(end_, now + cancel_time);
       return Result<AcquireResult>(Unexpected(std::move(error_)));
     }

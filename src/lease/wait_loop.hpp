@@ -23,6 +23,9 @@ struct WaitPolicy {
   Duration reconnect{};          // how long a queued waiter tries to reconnect
   bool waits_for_store = false;  // also wait for an unreachable store, even at first contact, until `limit`
   bool falls_back = false;       // the work will go on without the store if that is unreachable
+  // The caller may go on even after a failure. So wait out every outage that allows no fallback, and a store
+  // that evicts.
+  bool insists = false;
 
   // The deadline for a request that is sent now. The request may take until `limit`, but gets at least
   // `least`, and never more than `first_contact`. Without `wait` it gets all of `first_contact`.

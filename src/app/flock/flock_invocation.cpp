@@ -97,11 +97,6 @@ LockState FlockInvocation::stored_state(Duration time) const {
       .value_or(LockState{});
 }
 
-// Scripts often do not check the status of `flock FD`.
-bool FlockInvocation::waits_for_resume() const {
-  return limit_ == k_never && command_of(request_).empty();
-}
-
 std::optional<Pause> FlockInvocation::stored_pause() const {
   const Duration time = std::min(k_time_to_ask, limit_ - begun_);
   const KeptConnection connection(*context_.store);
@@ -123,7 +118,7 @@ void FlockInvocation::store_expectation() const {
 
 Result<std::optional<int>> FlockInvocation::await_busy_file() {
   store_expectation();
-  if (limit_ != begun_ && !waits_for_resume() && !changes_mode_)
+  if (limit_ != begun_ && !request_.may_be_unchecked() && !changes_mode_)
     if (auto pause = stored_pause()) {
       on_busy({.pause = std::move(pause)});
       return request_.busy_status;
@@ -450,6 +445,9 @@ void FlockInvocation::fit(WaitPolicy& policy) {
   policy.await_release = nullptr;  // await_old_keepers() has done that
   policy.limit = limit_;
   policy.wait = policy.limit != begun_ && !is_host_only();
+  const Setting<IfUnavailable>& choice = context_.settings.if_unavailable;
+  policy.insists = policy.wait && request_.may_be_unchecked() &&
+                   (choice.origin != Origin::flag || choice.value != IfUnavailable::fail);
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
   // With a store of this host only, the file's lock does the excluding, and we already have that lock.
   if (is_host_only()) policy.is_overdue = nullptr;
@@ -464,7 +462,7 @@ void FlockInvocation::warn_of_lost_downgrade() {
 
 void FlockInvocation::on_busy(const Busy& busy) {
   has_to_await_store_ =
-      busy.pause ? waits_for_resume() : busy.cooldown && is_host_only() && BootClock::now() < limit_;
+      busy.pause ? request_.may_be_unchecked() : busy.cooldown && is_host_only() && BootClock::now() < limit_;
   if (was_deadlocked_ || has_to_await_store_) return;
   warn_of_lost_downgrade();
   if (!request_.verbose && !context_.say.verbose()) return;

@@ -122,7 +122,6 @@ class FlockInvocation {
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   LockState stored_state(Duration time) const;
-  bool waits_for_resume() const;
   std::optional<Pause> stored_pause() const;
   void store_expectation() const;
   bool adopt_hold_of(pid_t keeper);

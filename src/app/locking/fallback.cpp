@@ -73,15 +73,17 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
     policy.await_marker = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
       return await_late_marker(*context().store, first(), limit, deadline, interrupt);
     };
-  const auto report = [this](const std::string& what, const std::string& hint) {
+  const auto report = [this, is_told = waits() || policy.insists](const std::string& what,
+                                                                  const std::string& hint) {
     const std::string& name = first().lock.as_typed();
-    waits() ? context_.tell(name, what, hint) : context_.explain(name, what, hint);
+    is_told ? context_.tell(name, what, hint) : context_.explain(name, what, hint);
   };
   policy.on_away = [this, report](const Error& error) {
     away_ = true;
     since_ = BootClock::now();
     static_cast<void>(log_event(EventKind::waiting, first(), describe_error(error)));
-    report(error.what, "waiting for it");
+    report(error.what,
+           error.kind == ErrorKind::evicting ? "waiting for it; " + error.hint.text : "waiting for it");
   };
   policy.on_back = [this, report](Duration away) {
     away_ = false;

@@ -186,10 +186,9 @@ class Keeper {
     if (is_in_service_ && is_manager) return;
     if (!is_from_klock && work_.is_ending()) return;
     terminate_.reset();
-    if (!work_.may_release()) return stop("the keeper was sent TERM");
-    if (is_from_klock) return on_klock_release();
-    if (!stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
-    on_release("the keeper was ended by TERM");
+    // /proc may hide a `klock release`, but not its notice.
+    if (work_.may_release() && (is_from_klock || work_.has_asked_for_release())) return on_klock_release();
+    stop("the keeper was sent TERM");
   }
 
   // Handles a request to release. Releases and exits at once, unless a stop is under way or

@@ -36,12 +36,12 @@ class KeptWork {
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() { return false; }
 
-  // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
+  // Called when `klock release` ends the hold. Returns true if some processes have to be
   // stopped before the release; stop_plan() then finds only those. May take a second after calling `answer`,
   // which lets `klock release` return ahead of the release.
   virtual bool prepare_release(const std::function<void()>& /*answer*/) { return false; }
 
-  // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
+  // Whether the work may go on without the lock when `klock release` ends the hold.
   virtual bool may_release() const = 0;
   // Called after SIGTERM, which pkill(1) may have sent to the work too. Waits a moment for the work to end.
   virtual bool is_ending() const { return false; }
@@ -91,10 +91,10 @@ struct KeeperOptions {
 Status check_lease_lasts(const Lease& lease);
 
 // Turns this process into the keeper, which renews the lease until `work` has ended, releases the hold, and
-// exits. The keeper has a process session of its own, and ignores all signals but SIGTERM. On a forced
-// release it stops the work, waits until the work is dead, and only then releases. It does the same when the
-// lease is lost or about to end, unless --on-lost is warn. If it may not kill a process, it keeps the lock
-// until that process ends or the lease is lost.
+// exits. The keeper has a process session of its own, and ignores all signals but SIGTERM. On that, or a
+// forced release, it stops the work, waits until the work is dead, and only then releases. It does the same
+// when the lease is lost or about to end, unless --on-lost is warn. If it may not kill a process, it keeps
+// the lock until that process ends or the lease is lost.
 //
 // Closes the descriptors that are not close-on-exec, and then sends one byte to `ready`, a socket. Returns
 // only if it cannot start; nothing has changed then. Preconditions: one thread; this process does not lead a

@@ -18,11 +18,11 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
   const std::vector<Holder>& holders = state->holders;
   std::vector<ProcessFacts> ancestors = ancestor_processes();
   ancestors.insert(ancestors.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
-  // If our own shell holds the lock, do not suggest force-release, which would stop that shell.
+  // If our own shell holds the lock, say that any other end of the hold stops that shell.
   for (const Holder& holder : holders)
     if (const auto own = holding_ancestor(holder, ancestors); own && own->keeper != 0)
       return {"this shell or its caller",
-              "to release it without its token: kill " + std::to_string(own->keeper)};
+              "without its token, the hold ends only with that shell; kill " + std::to_string(own->keeper) + " ends both"};
   return {describe_holder(holders.front()), force};
 }
 

@@ -211,7 +211,7 @@ bool SelfDeadlockCheck::adopt(const Context& context, std::vector<Claim>& claims
 std::string SelfDeadlockCheck::remedy(const Context& context, const std::string& name) const {
   if (purpose_ == Purpose::flock) return "lock the file only once";
   const std::string end_keeper =
-      "kill " + std::to_string(ancestor_.keeper) + " ends that hold (that is its keeper)";
+      "kill " + std::to_string(ancestor_.keeper) + " (its keeper) stops the shell and ends that hold";
   if (purpose_ == Purpose::run)
     return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD" +
            (ancestor_.keeper != 0 ? "; " + end_keeper : "");

@@ -98,7 +98,7 @@ Result<int> release_hold(const ScriptHold& held) {
     return held.refuse("this token belongs to a run that has joined the hold",
                        "that run leaves the hold when its command ends");
   if (held.token.fallback == Fallback::none)
-    if (const HoldAdvice advice = advise_without_token(held.context, held.request, held.lock);
+    if (const HoldAdvice advice = advise_without_token(held.context, held.request, held.claim.lock);
         !advice.holder.empty())
       return held.refuse("the lock is not held with this token, but by " + advice.holder, advice.hint);
   return held.refuse(released.status == Released::gone ? "nothing is held with this token"

@@ -9,30 +9,32 @@
 namespace klock {
 namespace {
 
-// Returns the end of the lease if the user has given no --ttl, and so cannot mean to shorten the lease.
-std::optional<Instant> end_to_keep(const ScriptHold& held, Instant deadline) {
-  if (held.context.settings.ttl.origin == Origin::flag) return std::nullopt;
-  const auto state = held.hold->confirm(deadline, {});
-  const auto* const before = state ? std::get_if<Renewed>(&*state) : nullptr;
-  return before != nullptr ? std::optional(before->deadline) : std::nullopt;
+// A user who gives no --ttl cannot mean to shorten the hold, so a longer one keeps its end.
+Result<Renewal> renew_without_shortening(const ScriptHold& held) {
+  const Instant deadline = held.context.deadline();
+  const Setting<Duration>& ttl = held.context.settings.ttl;
+  if (ttl.origin == Origin::flag) return held.hold->renew(deadline, {});
+  KLOCK_TRY(state, held.hold->confirm(deadline, {}));
+  const auto* const before = std::get_if<Renewed>(&state);
+  const Instant now = BootClock::now();
+  if (before == nullptr || before->deadline == k_never) return held.hold->renew(deadline, {});
+  if (held.store.capabilities().leases)
+    return before->deadline > lease_deadline(now, ttl.value) ? state : held.hold->renew(deadline, {});
+  // On this host a renewal also restores what keeps other users out.
+  Claim claim = held.claim;
+  claim.ttl = std::max(claim.ttl, before->deadline - now);
+  return held.store.attach(claim)->renew(deadline, {});
 }
 
 Result<int> renew_hold(const ScriptHold& held) {
-  const Instant deadline = held.context.deadline();
-  const std::optional<Instant> old_end =
-      end_to_keep(held, BootClock::now() + held.context.settings.store_timeout.value / 2);
-  KLOCK_TRY(renewal, held.hold->renew(deadline, {}));
+  KLOCK_TRY(renewal, renew_without_shortening(held));
   const auto* renewed = std::get_if<Renewed>(&renewal);
   if (renewed == nullptr) {
     std::string hint = "a lost lease has to be acquired anew";
     if (std::holds_alternative<NotMine>(renewal) && held.token.fallback == Fallback::none)
-      hint += "; " + advise_without_token(held.context, held.request, held.lock).hint;
+      hint += "; " + advise_without_token(held.context, held.request, held.claim.lock).hint;
     return held.refuse(why_over(renewal), hint);
   }
-  if (old_end && *old_end - renewed->deadline > held.context.settings.ttl.value / 2)
-    held.tell(
-        "warning: the lease is now shorter, and ends in " + format_duration(held.context.settings.ttl.value),
-        "give renew a --ttl too");
   if (renewed->stop && !renewed->stop->released)
     held.tell(describe_stop(*renewed->stop),
               held.context.command("release", lock_arguments(held.request.name, held.request.key)) +

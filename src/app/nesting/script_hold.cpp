@@ -106,7 +106,7 @@ Result<int> find_and_act(const HoldingRequest& request, const Context& context, 
     announce(*context.store, claim.lock, known.token);
   claim.token = known.token;
   LockStore& store = stores.of(known.fallback);
-  return act({request, context, store, known, claim.lock, store.attach(claim)});
+  return act({request, context, store, known, claim, store.attach(claim)});
 }
 
 }  // namespace

@@ -17,9 +17,9 @@ namespace klock {
 struct ScriptHold {
   const HoldingRequest& request;
   const Context& context;
-  const LockStore& store;  // the store that the token belongs to
+  LockStore& store;  // the store that the token belongs to
   KnownToken token;
-  LockName lock;
+  Claim claim;
   std::unique_ptr<Hold> hold;
 
   // Prints a message about this lock, which names `store`.

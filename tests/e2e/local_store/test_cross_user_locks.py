@@ -97,6 +97,14 @@ def test_a_hold_without_a_process_is_a_link(host, two, options):
     assert waiter.wait() == 0
 
 
+def test_a_renewal_without_ttl_restores_the_link_and_keeps_the_end(host):
+    token = reserve(host.root, "--for", "1h")
+    (host.common / "klock:n.held").unlink()
+    assert host.root.run("renew", "--token", token, "n").status == 0
+    assert not gets(host.nobody)
+    assert 3_500_000 < host.nobody.state("n")["holders"][0]["expires_in_ms"] <= 3_600_000
+
+
 def test_an_old_link_of_another_user_is_in_nobodys_way(host):
     reserve(host.root, "--for", "1s")
     assert host.nobody.run("run", "n", "true").status == 0

@@ -7,6 +7,7 @@
 #include "app/each/whole_list.hpp"
 #include "app/reports/reporter.hpp"
 #include "app/run/run.hpp"
+#include "app/run/shell_command.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
 #include "util/exit_status.hpp"
@@ -120,6 +121,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     return clear_items(batch, context).transform([](int status) { return ExitResult{status}; });
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
+  if (request.shell_command) KLOCK_CHECK(marking_shell_command(*request.shell_command));
   const RunOutcome outcome =
       perform_run(request, context, signals, [&](Run& run) { return call_steps(run, batch); });
   return ExitResult{outcome.report.exit_status, outcome.die_of};

@@ -58,7 +58,7 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
   else if (end.stopped != StopCause::none)
     cause = "the command was stopped";
   std::string why = cause;
-  std::string hint;
+  std::string hint = broken_pipe_hint(run, end);
   run.outcome.decide(end, run.settings, run.plan.command.argv[0],
                      [&](const std::string& what, const std::string& advice) {
                        why = what;

@@ -4,7 +4,7 @@
 #include "app/context.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/nesting/deferred_release.hpp"
-#include "config/values/option.hpp"
+#include "app/run/shell_command.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/shell_quote.hpp"
@@ -14,19 +14,10 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <set>
 
 namespace klock {
 namespace {
-
-// The SHELL of a service account is a program that refuses logins, and would never run the text.
-std::vector<std::string> shell_command(const std::string& text) {
-  const char* const variable = std::getenv("SHELL");
-  const std::string shell = variable != nullptr ? variable : "";
-  const bool is_usable = !shell.empty() && !has_item("false, true, nologin", base_name(shell));
-  return {is_usable ? shell : "/bin/sh", "-c", text};
-}
 
 std::string command_line(const std::vector<std::string>& argv) {
   std::string line;
@@ -79,7 +70,9 @@ Result<CommandOptions> make_command_options(const RunRequest& request, const Set
   KLOCK_TRY(signal, stop_signal(settings));
   KLOCK_CHECK(check_kill_after(settings));
   CommandOptions options;
-  options.argv = command_of(request);
+  KLOCK_TRY(argv, request.once && request.shell_command ? marking_shell_command(*request.shell_command)
+                                                        : command_of(request));
+  options.argv = std::move(argv);
   if (request.unless) options.check = shell_command(*request.unless);
   options.stop_signal = signal;
   options.kill_after = settings.kill_after.value;
@@ -151,7 +144,7 @@ void replan_claim(Plan& plan, const RunRequest& request, const Settings& setting
   claim.lock = *make_lock_name(settings.prefix.value, request.name, {});
   claim.token = std::move(token);
   claim.once = make_once(*request.once, false, settings);
-  plan.command.argv = command_of(request);
+  if (!request.shell_command) plan.command.argv = request.command;
   const ProcessInfo who = describe_holder_of(plan, settings);
   claim.who.program = who.program;
   claim.who.command = who.command;

@@ -104,6 +104,9 @@ void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& ta
 // --once. With Work::is_signalled, a release that writes no marker gets --store-timeout at most.
 void release_locks(Run& run, Work& work);
 
+// The hint for a command whose status may be due only to the pipefail that klock has set, or else "".
+std::string broken_pipe_hint(const Run& run, const CommandOutcome& end);
+
 // Decides the outcome and the exit status, and prints what the user has to know.
 void report_work(Run& run, const Work& work);
 

@@ -134,7 +134,8 @@ int each(const EachRequest& request) {
   auto context = open_context(request.flags, request.drain ? "wait" : "each");
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
-  if (!request.round && !settings.once_ttl.given()) settings.once_ttl.value = k_longest_marker_life;
+  if (request.round.value_or("done") == "done" && !settings.once_ttl.given())
+    settings.once_ttl.value = k_longest_marker_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
   if (speaks_to_terminal(context->say))

@@ -56,6 +56,7 @@ struct Once {
   std::string key;
   Duration keep{};         // how long the marker lives
   std::string typed = {};  // `key` as the user typed it, before its spelling was normalised
+  bool is_fixed = false;   // the user has chosen `keep`, so the marker is never extended
 };
 
 // How the command of a run ended, for the statistics. none: no command was started, or the hold is not a

@@ -42,6 +42,11 @@ class MarkerStore {
   virtual Status prepare_markers() { return {}; }
   // Writes the marker of Claim::once without a hold, unless it exists.
   virtual Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) = 0;
+  // Lets those of `markers` last for `keep` from now that have less than k_marker_due left, and are not
+  // Marker::is_fixed. Never brings back a marker that is gone.
+  virtual Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
+                                Interrupt interrupt) = 0;
+
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
   // Removes those of `markers` that exist. A server gets one request for all. After an error, some may be

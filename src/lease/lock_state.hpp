@@ -82,7 +82,11 @@ struct Marker {
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
   std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
+  bool is_fixed = false;                   // see Once::is_fixed
 };
+
+// A marker is extended once less than this is left. So a job that finds it every minute writes once a day.
+inline constexpr Milliseconds k_marker_due = std::chrono::days(29);
 
 // A pause is stored as a marker, under a key that --once refuses. While it lasts, only nested runs get the
 // lock.

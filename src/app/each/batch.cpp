@@ -12,6 +12,13 @@ std::vector<MarkerName> markers_of_items(const Batch& batch, const Items& items)
   return markers;
 }
 
+Items marked_among(const Items& items, const std::vector<bool>& marked) {
+  Items done;
+  for (std::size_t i = 0; i < items.size(); ++i)
+    if (marked[i]) done.push_back(items[i]);
+  return done;
+}
+
 // The result has an element for each of `items`, and then one for `more` if that is set.
 Result<std::vector<bool>> read_marks_and(const std::optional<MarkerName>& more, const Batch& batch,
                                          const Context& context, const Items& items, Interrupt interrupt) {
@@ -93,12 +100,19 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
   return inspection;
 }
 
+Status extend_marks(const Batch& batch, const Context& context, const Items& items,
+                    const std::vector<bool>& marked, Interrupt interrupt) {
+  const Setting<Duration>& keep = context.settings.once_ttl;
+  if (!batch.request.round || keep.given() || std::ranges::count(marked, true) == 0) return {};
+  KLOCK_TRY(store, context.store->markers());
+  return store->extend_markers(markers_of_items(batch, marked_among(items, marked)), keep.value,
+                               context.deadline(), interrupt);
+}
+
 // The count comes from a read, because a removal that is repeated after a lost reply finds nothing.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items) {
   KLOCK_TRY(marked, read_marks(batch, context, items, {}));
-  Items done;
-  for (std::size_t i = 0; i < items.size(); ++i)
-    if (marked[i]) done.push_back(items[i]);
+  const Items done = marked_among(items, marked);
   KLOCK_TRY(store, context.store->markers());
   if (!done.empty()) KLOCK_CHECK(store->clear_markers(markers_of_items(batch, done), context.deadline()));
   return done.size();

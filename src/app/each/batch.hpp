@@ -56,6 +56,11 @@ Result<std::vector<bool>> read_marks(const Batch& batch, const Context& context,
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
 
+// Extends the marks of the `marked` ones among `items`, if they are those of a round without --once-ttl.
+// Otherwise like read_marks().
+Status extend_marks(const Batch& batch, const Context& context, const Items& items,
+                    const std::vector<bool>& marked, Interrupt interrupt);
+
 // Removes the marks of `items`, and returns how many there were. Otherwise like read_marks().
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);
 

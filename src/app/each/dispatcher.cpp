@@ -52,9 +52,7 @@ class Dispatcher {
 
   Status perform(const Step& step) {
     if (step.kind == Step::Kind::read_marks) {
-      keep_connection();
-      KLOCK_TRY(marked, read_marks(batch_, context_, schedule_.items_to_read(), interrupt_));
-      schedule_.on_marks(marked, BootClock::now());
+      return read_first_marks();
     } else if (step.kind == Step::Kind::inspect) {
       return inspect();
     } else if (step.kind == Step::Kind::start) {
@@ -66,6 +64,20 @@ class Dispatcher {
     } else {
       wait(step.until);
     }
+    return {};
+  }
+
+  Status read_first_marks() {
+    keep_connection();
+    const Items items = schedule_.items_to_read();
+    KLOCK_TRY(marked, read_marks(batch_, context_, items, interrupt_));
+    if (can_extend_)
+      if (Status extended = extend_marks(batch_, context_, items, marked, interrupt_); !extended) {
+        if (extended.error().kind == ErrorKind::unreachable) return extended;
+        can_extend_ = false;
+        tell("the marks could not be extended: " + extended.error().what, {});
+      }
+    schedule_.on_marks(marked, BootClock::now());
     return {};
   }
 
@@ -289,6 +301,7 @@ class Dispatcher {
   std::optional<Instant> away_since_;
   Backoff outage_pauses_ = k_outage_pauses;
   bool can_mark_ = false;
+  bool can_extend_ = true;
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
   Items rewritten_;
 

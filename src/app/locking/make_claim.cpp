@@ -53,7 +53,7 @@ Result<Claim> make_claim(const LockRequest& request, const Context& context) {
 }
 
 Once make_once(const std::string& typed, bool exact, const Settings& settings) {
-  return {exact ? typed : normal_word(typed), settings.once_ttl.value, typed};
+  return {exact ? typed : normal_word(typed), settings.once_ttl.value, typed, settings.once_ttl.given()};
 }
 
 }  // namespace klock

@@ -51,6 +51,16 @@ Result<std::optional<Marker>> find_marker(LockStore& store, const LockName& lock
   return read_typed_marker(store, typed_marker_name(lock, once), deadline);
 }
 
+Status extend_marker(LockStore& store, const Claim& claim, const Marker& found, Instant deadline,
+                     Interrupt interrupt) {
+  const Once& once = *claim.once;
+  if (once.is_fixed || found.is_fixed || !found.expires_in || *found.expires_in >= k_marker_due) return {};
+  KLOCK_TRY(markers, store.markers());
+  std::vector<MarkerName> names{{claim.lock, once.key}};
+  if (auto typed = typed_marker_name(claim.lock, once)) names.push_back(*std::move(typed));
+  return markers->extend_markers(names, once.keep, deadline, interrupt);
+}
+
 Result<bool> clear_marker(LockStore& store, const LockName& lock, const Once& once, Instant deadline) {
   KLOCK_TRY(markers, store.markers());
   KLOCK_TRY(cleared, markers->clear_marker(lock, once.key, deadline));

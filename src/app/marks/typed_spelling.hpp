@@ -14,6 +14,11 @@ namespace klock {
 Result<std::optional<Marker>> find_marker(LockStore& store, const LockName& lock, const Once& once,
                                           Instant deadline);
 
+// Call it when `found` has skipped the work. Extends the marker, unless the run or the marker has a time of
+// its own.
+Status extend_marker(LockStore& store, const Claim& claim, const Marker& found, Instant deadline,
+                     Interrupt interrupt);
+
 // Removes the markers in both spellings, and returns whether there was one.
 Result<bool> clear_marker(LockStore& store, const LockName& lock, const Once& once, Instant deadline);
 

@@ -59,6 +59,12 @@ class LockWait {
     run_.context().explain(run_.request.name, superseded ? run_.outcome.report.reason
                                                          : "skipped: " + *run_.request.once + " was " +
                                                                describe_marker(done.marker));
+    const Context& context = run_.context();
+    const Status extended = superseded ? Status()
+                                       : extend_marker(*context.store, run_.plan.claims.front(), done.marker,
+                                                       context.deadline(), interrupt_);
+    if (!extended)
+      context.tell(run_.request.name, "the mark could not be extended: " + extended.error().what);
     run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
                         run_.settings.skip_exit_code.value);
   }

@@ -88,6 +88,9 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
     return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who);
   }
+  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant, Interrupt) override {
+    return markers_.extend(markers, keep);
+  }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
   }

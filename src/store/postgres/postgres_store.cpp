@@ -98,6 +98,10 @@ class Store final : public LockStore,
     return done(rules::transact(backend_, {.key = claim.lock.key, .once = claim.once->key, .is_urgent = true},
                                 decide, {deadline, interrupt}, tries));
   }
+  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
+                        Interrupt interrupt) override {
+    return done(extend_marker_rows(database(), markers, keep, {deadline, interrupt}));
+  }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
     return done(delete_marker(database(), lock.key, key, {deadline}));
   }

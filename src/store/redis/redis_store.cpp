@@ -69,6 +69,8 @@ class Store final : public LockStore,
   Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
                                        Interrupt interrupt) override;
   Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override;
+  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
+                        Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
   Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
@@ -216,8 +218,25 @@ Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interru
   const std::string once = once_key(claim.lock.key, claim.once->key);
   const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
   Client client(topology_, once, {}, RoleCheck{});
-  KLOCK_CHECK(
-      plain(client.command({"SET", once, marker_json(claim.who), "PX", keep, "NX"}, deadline, interrupt)));
+  KLOCK_CHECK(plain(client.command(
+      {"SET", once, marker_json(claim.who, claim.once->is_fixed), "PX", keep, "NX"}, deadline, interrupt)));
+  return {};
+}
+
+Status Store::extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
+                             Interrupt interrupt) {
+  const KeptConnection connection(*this);
+  LockReader reader = new_reader();
+  KLOCK_TRY(left, plain(reader.send_for_markers("PTTL", markers, deadline, interrupt)));
+  std::vector<MarkerName> due;
+  for (std::size_t i = 0; i < markers.size(); ++i)
+    if (left[i].integer >= 0 && left[i].integer < k_marker_due.count()) due.push_back(markers[i]);
+  KLOCK_TRY(texts, plain(reader.send_for_markers("GET", due, deadline, interrupt)));
+  std::vector<MarkerName> extended;
+  for (std::size_t i = 0; i < due.size(); ++i)
+    if (!parse_marker({}, texts[i].text, 0).is_fixed) extended.push_back(due[i]);
+  const std::string life = std::to_string(std::chrono::ceil<Milliseconds>(keep).count());
+  KLOCK_CHECK(plain(reader.send_for_markers("PEXPIRE", extended, deadline, interrupt, life)));
   return {};
 }
 
@@ -231,9 +250,10 @@ Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, I
 Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) {
   const std::string key = LockKeys(lock.key, prefix_).pause;
   const std::int64_t ms = std::chrono::ceil<Milliseconds>(time).count();
-  KLOCK_CHECK(plain(
-      Client(topology_, key, {}, RoleCheck{})
-          .command({"SET", key, marker_json(who, wall_ms() + ms), "PX", std::to_string(ms)}, deadline, {})));
+  KLOCK_CHECK(
+      plain(Client(topology_, key, {}, RoleCheck{})
+                .command({"SET", key, marker_json(who, false, wall_ms() + ms), "PX", std::to_string(ms)},
+                         deadline, {})));
   return {};
 }
 

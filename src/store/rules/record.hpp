@@ -72,6 +72,7 @@ struct StoredMarker {
   ProcessInfo who;
   Time since{};
   Time expires{};
+  bool is_fixed = false;  // see Once::is_fixed
 };
 
 // One snapshot of a lock.

@@ -112,12 +112,13 @@ std::string marker_text(const StoredMarker& marker) {
   JsonWriter json;
   json.add("since_us", marker.since.count());
   add_process_info(json, marker.who);
+  if (marker.is_fixed) json.add_flag("fixed", true);
   return json.ascii_text();
 }
 
 StoredMarker parse_marker(std::string_view text) {
   const StoredJson json(text);
-  return {{}, json.person(), time_of(json, "since_us"), {}};
+  return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed")};
 }
 
 }  // namespace klock::rules

@@ -31,7 +31,7 @@ void leave_to_joined(Draft& draft, const Entry& hold) {
 }
 
 StoredMarker marker_for(const Claim& claim, Time now) {
-  return {claim.once->key, claim.who, now, now + as_time(claim.once->keep)};
+  return {claim.once->key, claim.who, now, now + as_time(claim.once->keep), claim.once->is_fixed};
 }
 
 class ReleaseRule {

@@ -9,8 +9,12 @@ namespace {
 
 std::optional<Marker> unless_expired(const std::optional<StoredMarker>& stored, Time now) {
   if (!stored || stored->expires <= now) return std::nullopt;
-  return Marker{stored->key, stored->who, in_ms(stored->since).count(), in_ms(stored->expires - now),
-                in_ms(stored->expires).count()};
+  return Marker{stored->key,
+                stored->who,
+                in_ms(stored->since).count(),
+                in_ms(stored->expires - now),
+                in_ms(stored->expires).count(),
+                stored->is_fixed};
 }
 
 }  // namespace

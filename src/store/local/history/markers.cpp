@@ -70,17 +70,19 @@ Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail de
     return Entry{until_ms, true, trusted};
   const StoredJson object(json);
   return Entry{object.number("until_ms"), object.is_object(), trusted,
-               Marker{object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
+               Marker{object.text("key"), object.person(), object.number("since_ms"), std::nullopt, 0,
+                      object.flag("fixed")},
                object.text("lock")};
 }
 
-std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who) {
-  const std::int64_t now = wall_ms();
+std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
+                       std::int64_t since_ms) {
   JsonWriter json;
   json.add("lock", lock_key, 1200);
   json.add("key", once.key, 1200);
-  json.add("since_ms", now);
-  json.add("until_ms", now + std::chrono::ceil<Milliseconds>(once.keep).count());
+  json.add("since_ms", since_ms);
+  json.add("until_ms", wall_ms() + std::chrono::ceil<Milliseconds>(once.keep).count());
+  if (once.is_fixed) json.add_flag("fixed", true);
   json.add_person(who);
   json.add("message", who.message, 2000);
   return json.text() + "\n";
@@ -186,8 +188,8 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   std::string temporary = temporary_path();
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
-  int error =
-      fill_marker(file, entry_text(lock_key, once, who), access, in_lock_directory_ ? once.keep : Duration());
+  int error = fill_marker(file, entry_text(lock_key, once, who, wall_ms()), access,
+                          in_lock_directory_ ? once.keep : Duration());
   if (error == 0) error = move_marker(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
@@ -195,6 +197,38 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   }
   const Fd above(open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (above) fsync(above.get());
+  return {};
+}
+
+// The file is changed in place, as a rename could bring back a marker that was cleared meanwhile. A reader
+// that meets half a change sees a damaged marker, which counts too.
+Status Markers::extend_at(const std::string& path, Duration keep) const {
+  const Fd file(open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  if (!file)
+    return errno == ENOENT || errno == EACCES ? Status()
+                                              : path_failure("cannot extend the marker", path, errno);
+  KLOCK_TRY(entry, read_entry(path, MarkerDetail::full, in_lock_directory_));
+  if (!entry || !entry->is_json || !entry->counts_at(wall_ms()) || entry->marker->is_fixed) return {};
+  const Marker& old = *entry->marker;
+  const std::string text = entry_text(entry->lock_key, {old.key, keep}, old.who, old.since_wall_ms);
+  const NoFileLimitSignal quiet;
+  const auto size = static_cast<ssize_t>(text.size());
+  if (write(file.get(), text.data(), text.size()) != size || ftruncate(file.get(), size) != 0)
+    return path_failure("cannot extend the marker", path, errno);
+  if (in_lock_directory_) date_file(file.get(), date_after(keep));
+  return {};
+}
+
+Status Markers::extend(const std::vector<MarkerName>& markers, Duration keep) const {
+  KLOCK_TRY(count, count_places());
+  for (const auto& [lock, key] : markers)
+    for (int number = 0; number < count; ++number) {
+      const std::string path = place(lock.key, key, number);
+      KLOCK_TRY(entry, read_entry(path, MarkerDetail::none, in_lock_directory_));
+      if (!entry || !entry->counts_at(wall_ms())) continue;
+      if (Milliseconds(entry->until_ms - wall_ms()) < k_marker_due) KLOCK_CHECK(extend_at(path, keep));
+      break;
+    }
   return {};
 }
 

@@ -35,6 +35,9 @@ class Markers {
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
              bool in_series = false) const;
 
+  // See MarkerStore::extend_markers(). Leaves another user's marker as it is. Errors: as for find().
+  Status extend(const std::vector<MarkerName>& markers, Duration keep) const;
+
   // Creates the directory as put() does, and writes a temporary file there. Errors: as for find().
   Status try_writing() const;
 
@@ -51,6 +54,7 @@ class Markers {
   Result<int> count_places() const;
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
+  Status extend_at(const std::string& path, Duration keep) const;
   Status prepare() const;
   std::string temporary_path() const;
   void collect_garbage(bool in_series) const;

@@ -53,6 +53,21 @@ Result<std::vector<bool>> find_markers(Database& database, const std::vector<Mar
   return marked;
 }
 
+// Within a string of JSON each quote has a backslash, so the search finds only the member.
+Status extend_marker_rows(Database& database, const std::vector<MarkerName>& markers, Duration keep,
+                          Limits limits) {
+  KLOCK_TRY(now, read_time(database, limits));
+  Values values;
+  std::string sql =
+      "UPDATE klock.marks SET expires_us = " + values(now + std::chrono::duration_cast<Time>(keep));
+  sql += " WHERE ctid = ANY (ARRAY(SELECT " + of_asked_marker("ctid") + " FROM " +
+         asked_markers(values, markers);
+  sql += ")) AND expires_us > " + values(now);
+  sql += " AND expires_us < " + values(now + k_marker_due) + R"( AND strpos(data, '"fixed":true') = 0)";
+  KLOCK_CHECK(database.write(values.in(sql), Commit::lazy, limits));
+  return {};
+}
+
 Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
                            Limits limits) {
   const std::string marker =

@@ -12,6 +12,8 @@ namespace klock::postgres {
 Result<std::vector<bool>> find_markers(Database& database, const std::vector<MarkerName>& markers,
                                        Limits limits);
 
+Status extend_marker_rows(Database& database, const std::vector<MarkerName>& markers, Duration keep,
+                          Limits limits);
 Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
                            Limits limits);
 Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,

@@ -377,20 +377,24 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
 
 Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
                                                     const std::vector<MarkerName>& markers, Instant deadline,
-                                                    Interrupt interrupt) {
+                                                    Interrupt interrupt, std::string_view argument) {
   std::vector<Reply> replies(markers.size());
   const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
-    const auto key_of = [&](std::size_t position) {
-      return once_key(markers[position].lock.key, markers[position].key);
+    std::string key;
+    std::vector<std::string_view> words{command, {}};
+    if (!argument.empty()) words.push_back(argument);
+    const auto words_for = [&](std::size_t position) -> const std::vector<std::string_view>& {
+      words[1] = key = once_key(markers[position].lock.key, markers[position].key);
+      return words;
     };
     Pipeline out;
-    for (const std::size_t position : batch) out.add({command, key_of(position)});
+    for (const std::size_t position : batch) out.add(words_for(position));
     KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
     for (std::size_t i = 0; i < batch.size(); ++i) {
       // A single command follows an ASK, and turns any other error into a fault.
       if (answers[i].is_error()) {
-        const std::string key = key_of(batch[i]);
-        KLOCK_TRY(answer, Client(topology_, key).command({command, key}, deadline, interrupt));
+        words_for(batch[i]);
+        KLOCK_TRY(answer, Client(topology_, key).command(words, deadline, interrupt));
         answers[i] = std::move(answer);
       }
       replies[batch[i]] = std::move(answers[i]);

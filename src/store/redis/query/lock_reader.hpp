@@ -31,10 +31,11 @@ class LockReader {
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
                                       Interrupt interrupt, QueueDetail detail = QueueDetail::full);
 
-  // Sends `command` with the key of each marker, and returns the replies in the same order. An error reply
-  // becomes a fault. The command must be safe to repeat.
+  // Sends `command` with the key of each marker and any `argument`, and returns the replies in the same
+  // order. An error reply becomes a fault. The command must be safe to repeat.
   Io<std::vector<Reply>> send_for_markers(std::string_view command, const std::vector<MarkerName>& markers,
-                                          Instant deadline, Interrupt interrupt);
+                                          Instant deadline, Interrupt interrupt,
+                                          std::string_view argument = {});
 
   // See ReportStore::read_reports().
   Io<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,

@@ -351,7 +351,8 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
 
 Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
-  const std::string marker = end.write_marker && claim_.once ? marker_json(claim_.who) : "";
+  const std::string marker =
+      end.write_marker && claim_.once ? marker_json(claim_.who, claim_.once->is_fixed) : "";
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);

@@ -407,7 +407,8 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   const std::string id = claim_.token.id();
   const auto write_marker = [&] {
     if (end_.write_marker && claim_.once)
-      out.add({"SET", once_key_, marker_json(claim_.who), "PX", text(whole(claim_.once->keep))});
+      out.add({"SET", once_key_, marker_json(claim_.who, claim_.once->is_fixed), "PX",
+               text(whole(claim_.once->keep))});
   };
   const auto ask = [&] {
     const std::string request = R"({"released":true,"id":")" + id + "\"}";

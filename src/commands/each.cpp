@@ -3,6 +3,7 @@
 #include "app/each/dispatcher.hpp"
 #include "app/each/drain.hpp"
 #include "app/each/line_warnings.hpp"
+#include "app/each/owed_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
 #include "app/reports/reporter.hpp"
@@ -68,6 +69,8 @@ void end_call(Run& run, Work& work, Reporter& reporter, std::optional<BatchRepor
 
 Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(state, map_shared<CallState>());
+  KLOCK_TRY(owed, map_shared<OwedMarks>());
+  batch.owed = owed.get();
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start || !prepare_output_dir(run, batch.request)) return {};
   batch.id = run.plan.claims.front().token.id();
@@ -84,6 +87,7 @@ Status call_steps(Run& run, Batch& batch) {
   if (!acquired) return {};
   const auto present_report = [&, call = report_of_call(run)] { return state->complete(call, batch); };
   Reporter reporter(run.context(), batch.names.batch(), present_report);
+  watch_disks(run);
   KLOCK_TRY(work, supervise_work(run));
   work.output = state->stored_text(run.request.name);
 
@@ -93,6 +97,7 @@ Status call_steps(Run& run, Batch& batch) {
   end_call(run, work, reporter, present_report());
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
+  store_owed_marks(run, batch, work.is_signalled);
   if (const std::string summary = state->summary(); !summary.empty() && speaks_to_terminal(run.context().say))
     run.context().say.tell(about(run.request.name, summary, {}, {}));
   return {};

@@ -22,7 +22,7 @@ void clear_outcome_if_killed(Run& run) {
   };
 }
 
-// Runs the five steps. If plan_run() or acquire_locks() returns false, the run is over, and its outcome has
+// Runs the five steps. If a step returns false, the run is over, and its outcome has
 // the reason.
 Status run_steps(Run& run) {
   // Plan: everything that can fail without the store fails before anything is held.
@@ -33,11 +33,14 @@ Status run_steps(Run& run) {
   // Acquire: all locks or none. The guard is forked while the store answers.
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
+  KLOCK_TRY(can_mark, prepare_mark(run));
+  if (!can_mark) return {};
 
   // Supervise: the guard starts the command, and stops it before a lease can run out (except with --on-lost
   // warn). This process renews the leases and passes signals on. The step returns only when everything that
   // had to stop has stopped.
   KLOCK_TRY(work, supervise_work(run));
+  flush_work(run, work);
 
   // Release: only now, so that the next holder never meets our command.
   release_locks(run, work);

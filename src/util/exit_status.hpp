@@ -18,6 +18,7 @@ enum ExitStatus : int {
   k_exit_internal = 70,
   k_exit_system = 71,
   k_exit_no_room = 73,
+  k_exit_unmarked = 74,
   k_exit_busy = 75,
   k_exit_overdue = 76,
   k_exit_refused = 77,
@@ -52,6 +53,8 @@ constexpr int exit_status(ErrorKind kind) {
       return k_exit_no_file;
     case ErrorKind::no_room:
       return k_exit_no_room;
+    case ErrorKind::unmarked:
+      return k_exit_unmarked;
     case ErrorKind::system:
       return k_exit_system;
     case ErrorKind::internal:

@@ -97,7 +97,7 @@ def list_with(configuration):
 
 def check_configuration(helps, man):
     names = {option[2:] for options in helps.values() for option in options if option.startswith("--")}
-    names.add("password-file")  # the only key that is not an option
+    names |= {"password-file", "sync"}  # the only keys that are not options
     known = {name for name in names if "unknown key" not in list_with(f"{name} = []").stderr}
     section = surfaces.man_section(man, "CONFIGURATION")
     described = {key for _, keys in surfaces.table_rows(section) for key in re.findall(r"`([^`]+)`", keys)}

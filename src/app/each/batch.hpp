@@ -10,6 +10,8 @@
 
 namespace klock {
 
+class OwedMarks;
+
 struct Batch {
   // With --changed, looks at the file of each item, which blocks for as long as the file system does.
   Batch(const EachRequest& line, ItemNames item_names, Items list);
@@ -31,6 +33,7 @@ struct Batch {
   const Items items;
   int output_fd = -1;   // of --output
   std::string id = {};  // of the call's own claim
+  OwedMarks* owed = nullptr;
 
  private:
   const std::string key_;  // the version of a file follows

@@ -218,7 +218,7 @@ class Dispatcher {
     const bool waits =
         policy.waits_for_store || (!schedule_.is_first_pass() && now < since + policy.reconnect);
     if (!waits || !is_transient(error.kind) || now >= policy.limit) {
-      if (!error_) error_ = error;
+      if (!error_ || error.kind == ErrorKind::unmarked) error_ = error;
       return schedule_.abort();
     }
     schedule_.put_off_requests(std::min(now + outage_pauses_.next(), policy.limit));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/item_run.hpp"
 
+#include "app/each/owed_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
@@ -123,6 +124,38 @@ Status open_item_output(const Batch& batch, Run& run, std::string_view item, Com
   return {};
 }
 
+void watch_disks_of_item(const Batch& batch, Run& run, std::string_view item) {
+  watch_disks(run);
+  if (!run.flush) return;
+  run.flush->watch_file(std::string(item));
+  if (const auto path = batch.request.output ? batch.request.output : batch.output_path_of(item))
+    run.flush->watch_file(*path);
+}
+
+// Flushes the disks, and releases the lock. Returns nullopt if the work has earned no mark. A worker that has
+// got a signal leaves a missing mark to the call.
+std::optional<ItemResult> end_item(const Batch& batch, Run& run, std::string_view item, Work& work) {
+  const std::size_t position = batch.position_of(item);
+  const bool is_owed = work.earns_mark();
+  if (is_owed) batch.owed->add(position);
+  // An item that is a directory is watched only now, as its command may unmount it.
+  if (is_owed && run.flush) run.flush->watch_directory(std::string(item));
+  flush_work(run, work);
+  if (is_owed && !work.earns_mark()) batch.owed->remove(position);
+  release_locks(run, work);
+  if (is_owed && (work.marked || !work.is_signalled)) batch.owed->remove(position);
+  if (!work.earns_mark()) return std::nullopt;
+  if (work.marked) return ItemResult{ItemEnd::done};
+  ProgressLine::erase(run.context().say, batch.request);
+  if (!work.is_signalled)
+    run.context().fail(batch.request.name,
+                       missing_item_mark(batch, run.context(), item, work.marked.error().what));
+  // Every further item might have to be repeated too.
+  return ItemResult{
+      ItemEnd::failed, "its mark is not confirmed",
+      Error{ErrorKind::unmarked, "the mark of an item is not confirmed, so no further item was started"}};
+}
+
 // Runs the command under the item's lock, and releases the lock.
 Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
   CommandOutcome before;
@@ -136,24 +169,24 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
     run.locks->give_up(opened.error().what);
     return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");
   }
+  watch_disks_of_item(batch, run, item);
   // If the command cannot be stopped, the call has warned of that for all items.
   KLOCK_TRY(work, before.has_stop_request_or_loss() ? Work{before} : supervise_work(run, false));
   // A command that ends gracefully after a signal may have done only a part of its item.
-  if (work.is_signalled && work.end.stopped == StopCause::none) work.end.stopped = StopCause::forced;
+  const int asked = work.end.asked_to_end;
+  if ((work.end.passed_on != 0 || (asked != 0 && !asks_to_end(asked))) && work.end.stopped == StopCause::none)
+    work.end.stopped = StopCause::forced;
   // A command may move or delete the file that it has loaded.
   const auto change =
       result_of(work.end) == RunResult::succeeded ? change_of_file(batch, run, item, work.end) : std::nullopt;
   work.may_mark = !change || change->is_missing();
-  release_locks(run, work);
-  if (work.is_marked) return ItemResult{ItemEnd::done};
+  if (auto ended = end_item(batch, run, item, work)) return *std::move(ended);
   if (auto failed = report_item_failure(batch, run, work.end)) return *std::move(failed);
-  if (!work.may_mark)
-    return change->is_regular ? ItemResult{ItemEnd::rewritten}
-                              : end_for_file(batch, run.context(), item, *change);
-  // The release has said why the mark is missing. Every further item might have to be repeated too.
-  const ErrorKind kind = run.context().store->capabilities().leases ? ErrorKind::unsafe : ErrorKind::system;
-  return ItemResult{ItemEnd::failed, "its mark is not confirmed",
-                    Error{kind, "the mark of an item is not confirmed, so no further item was started"}};
+  if (work.failure)
+    return report_failed_item(batch, run.context(), item, work.failure->what, work.failure->hint.text);
+  if (!change) return report_failed_item(batch, run.context(), item, describe_end(work.end), {});
+  return change->is_regular ? ItemResult{ItemEnd::rewritten}
+                            : end_for_file(batch, run.context(), item, *change);
 }
 
 // Lets the guard serve later items too. In the guard's memory, `run` and `request` stay those of its first

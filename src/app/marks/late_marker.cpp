@@ -2,6 +2,7 @@
 #include "app/marks/late_marker.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -9,6 +10,7 @@ namespace {
 // A try that is under way when the store returns sends its first packet again within half of its time. The
 // waiters' time covers that, a pause and a login.
 constexpr Duration k_marker_try = std::chrono::seconds(5);
+constexpr Duration k_least_patience = std::chrono::minutes(10);
 constexpr Duration k_marker_pause = Milliseconds(500);
 constexpr Duration k_time_for_marker = std::chrono::seconds(5);
 
@@ -23,14 +25,37 @@ void renew_until(LockStore& store, Claim claim, Instant end, Interrupt interrupt
 
 }  // namespace
 
-Status write_late_marker(LockStore& store, const Claim& claim, Instant limit, Interrupt interrupt) {
+MarkerPatience::MarkerPatience(const Settings& settings, Instant lease_end, bool is_signalled)
+    : limit_(BootClock::now() + std::max(k_least_patience, settings.wait.value.value_or(Duration()))),
+      after_signal_(lease_end) {
+  if (settings.if_unavailable.value == IfUnavailable::wait && !settings.wait.value) limit_ = k_never;
+  if (is_signalled) limit_ = std::min(limit_, std::exchange(after_signal_, {}));
+}
+
+bool MarkerPatience::take_signals(SignalReader& signals) {
+  bool has_come = false;
+  while (const auto signal = signals.take()) has_come |= ends_waiting(static_cast<int>(signal->ssi_signo));
+  if (has_come) limit_ = std::min(limit_, std::exchange(after_signal_, {}));
+  return has_come;
+}
+
+Status write_late_marker(LockStore& store, const Claim& claim, MarkerPatience& patience, Instant least,
+                         SignalReader& signals) {
   KLOCK_TRY(markers, store.markers());
-  for (;;) {
-    Status written = markers->add_marker(claim, std::min(limit, BootClock::now() + k_marker_try), interrupt);
-    const Instant again = BootClock::now() + k_marker_pause;
-    if (written || !is_transient(written.error().kind) || again >= limit || !sleep_until(again, interrupt))
-      return written;
+  const Interrupt interrupt{signals.fd()};
+  Status written = failure(ErrorKind::unreachable, "the store has not confirmed it in time");
+  for (;; sleep_until(BootClock::now() + k_marker_pause, interrupt)) {
+    patience.take_signals(signals);
+    const Instant limit = std::max(least, patience.limit());
+    if (BootClock::now() >= limit) return written;
+    written = markers->add_marker(claim, std::min(limit, BootClock::now() + k_marker_try), interrupt);
+    if (written || (!is_transient(written.error().kind) && !is_raised(interrupt))) return written;
   }
+}
+
+Error missing_mark(const std::string& why, const std::string& command) {
+  return {ErrorKind::unmarked, "the command has succeeded, but its mark may be missing: " + why,
+          "so that the work is not repeated, set the mark with: " + command};
 }
 
 Status await_late_marker(LockStore& store, const Claim& claim, Instant limit, Instant deadline,

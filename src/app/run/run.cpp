@@ -2,15 +2,11 @@
 #include "app/run/run.hpp"
 
 #include "app/locking/release_rounds.hpp"
-#include "app/run/shell_command.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
-#include "util/exit_status.hpp"
 #include "util/text/join.hpp"
-
-#include <sys/wait.h>
 
 namespace klock {
 namespace {
@@ -118,15 +114,6 @@ void release_in_guard(Run& run, bool started) {
   record_in_guard(run, started);
 }
 
-std::string broken_pipe_hint(const Run& run, const CommandOutcome& end) {
-  if (end.wait_status != W_EXITCODE(k_exit_signal + SIGPIPE, 0) || !run.request.once ||
-      !needs_pipefail(run.request.shell_command.value_or("")))
-    return {};
-  return "the string of -c runs with pipefail, so a writer fails if its reader ends early, as head does; to "
-         "allow "
-         "that, begin with 'set +o pipefail;'";
-}
-
 void report_work(Run& run, const Work& work) {
   RunOutcome& outcome = run.outcome;
   const auto tell = run.teller(work.end.lock.empty() ? outcome.report.name : work.end.lock);
@@ -135,8 +122,7 @@ void report_work(Run& run, const Work& work) {
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else
     outcome.decide(work.end, run.settings, run.plan.command.argv[0], tell);
-  if (const std::string hint = work.answer ? "" : broken_pipe_hint(run, work.end); !hint.empty())
-    tell("the command has exited with 141, so no mark is set", hint);
+  report_mark(run, work);
   if (work.answer && outcome.report.outcome == Outcome::skipped)
     run.context().explain(run.request.name, "skipped: the check of --unless says that the work is done");
   outcome.report.held_ms =

@@ -7,10 +7,12 @@
 #include "app/jobs/output_file.hpp"
 #include "app/locking/fallback.hpp"
 #include "app/locking/lock_set.hpp"
+#include "app/marks/disk_flush.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
 #include "app/stop/unstoppable.hpp"
+#include "lease/renewer.hpp"
 
 #include <functional>
 #include <memory>
@@ -34,7 +36,8 @@ struct Run {
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};
-  bool has_joined_start = false;  // the run has joined a hold, and records its start and its end itself
+  std::optional<DiskFlush> flush = {};  // see watch_disks()
+  bool has_joined_start = false;        // the run has joined a hold, and records its start and its end itself
   std::unique_ptr<GuardedCommand> command = {};
   std::unique_ptr<GuardedCommand> earlier_command = {};  // for GuardedCommand::prepare()
 
@@ -83,28 +86,52 @@ struct Work {
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
   // An ending signal has come during the work, or a signal has ended the release.
   bool is_signalled = end.asked_to_end != 0 || end.passed_on != 0;
-  bool has_result = true;                  // false: the job has neither succeeded nor failed
-  bool may_mark = true;                    // false: not even a success gets the marker of --once
-  bool is_marked = false;                  // the store has confirmed the marker of --once
+  bool has_result = true;  // false: the job has neither succeeded nor failed
+  bool may_mark = true;    // false: not even a success gets the marker of --once
+  std::optional<Error> failure =
+      {};                   // the command has exited with 0, but its files have not reached the disk
+  bool is_settled = false;  // the store has confirmed the holds after the command, so no later loss counts
+  Status marked = {};       // an error: the work has earned the marker of --once, but that is not confirmed
   std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
+
+  bool earns_mark() const;  // with --once
 };
+
+// For --once, under the locks: checks that the marker could be written, and calls watch_disks(). Otherwise
+// releases the locks, reports the failure, and returns false.
+Result<bool> prepare_mark(Run& run);
+
+// Sets Run::flush for the working directory and --output, except with --no-sync.
+void watch_disks(Run& run);
+
+// DiskFlush::run() with its messages. Precondition: Run::flush is set.
+Status flush_disks(const Run& run);
+
+// If Run::flush is set and the work earns its marker, flushes the disks while it renews the leases.
+void flush_work(Run& run, Work& work);
+
+// For report_work(): a run with --once gets status 0 only if its marker is stored.
+void report_mark(Run& run, const Work& work);
 
 // Runs the check of --unless, if there is one, and then the command, unless the check's answer forbids that.
 // Blocks until they have ended. With `can_lose_lock`, warns if klock would not be permitted to stop the
 // command. After an error (system) the command is dead and the locks are released.
 Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
-// Calls `task` while no command runs, and renews the lease of NAME for as long as `task` blocks. A loss or a
-// stop request ends the renewals, and is added to `end`. Without a thread, `task` runs without renewals.
-void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task);
+// Calls `task` while no command runs, and renews the leases for as long as `task` blocks. A loss or a
+// stop request is added to `end`. Without a thread, `task` runs without renewals.
+void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task,
+                  Renewer::WhenAsked when_asked = Renewer::WhenAsked::end);
 
 // Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
 // permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
-// during the release is added to `work`. With --if-unavailable wait, then waits to write the marker of
-// --once. With Work::is_signalled, a release that writes no marker gets --store-timeout at most.
+// during the release is added to `work`. If the marker of --once is still missing, goes on
+// with write_late_marker(). With Work::is_signalled, a release that writes no marker gets --store-timeout at
+// most.
 void release_locks(Run& run, Work& work);
 
 // The hint for a command whose status may be due only to the pipefail that klock has set, or else "".
+// Precondition: the run has --once.
 std::string broken_pipe_hint(const Run& run, const CommandOutcome& end);
 
 // Decides the outcome and the exit status, and prints what the user has to know.
@@ -115,7 +142,7 @@ void report_work(Run& run, const Work& work);
 Duration time_to_record_work(Run& run, const Work& work);
 
 // The steps call these functions to complete the job's record. Each is best effort; see JobWriter.
-void record_failed_start(const Run& run);                // once the outcome says why plan_run() has failed
+void record_failed_start(const Run& run);                // once the outcome says why the command cannot start
 void record_joined_start(Run& run, const Lease& lease);  // `lease` is that of NAME
 void record_no_work(const Run& run);                     // when acquire_locks() has not got all locks
 void record_in_guard(const Run& run, bool started);      // after the release by the guard

@@ -44,7 +44,8 @@ std::string text_of_failure(const Run& run, const Work& work) {
 std::string line_of_work(const Run& run, const Work& work) {
   const RunReport& report = run.outcome.report;
   if (work.end.exec_error) return line_of_failed_start(run);
-  if (report.outcome == Outcome::skipped || report.outcome == Outcome::interrupted || !work.has_result)
+  if (report.outcome == Outcome::skipped || (work.answer && report.outcome == Outcome::interrupted) ||
+      !work.has_result)
     return end_line(run, EventKind::released, RunResult::none, {}, report.outcome == Outcome::skipped);
   const EventKind kind = report.outcome == Outcome::forced ? EventKind::forced
                          : report.outcome == Outcome::lost ? EventKind::lost

@@ -15,27 +15,20 @@ namespace {
 
 constexpr char k_lease_ended_first[] = "the lease ended by itself before the release";
 
+constexpr char k_waiting_to_mark[] = "waiting for the store, to set the mark of --once";
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
-
-// Until when a success is recorded without its hold; a past time if it is not. A run that was asked to end
-// does not stay for that.
-Instant limit_for_late_marker(const Run& run, const CommandOutcome& outcome) {
-  const Instant now = BootClock::now();
-  if (run.settings.if_unavailable.value != IfUnavailable::wait || outcome.asked_to_end != 0 ||
-      !run.context().store->capabilities().leases || now >= run.locks->deadline())
-    return {};
-  return run.settings.wait.value ? now + *run.settings.wait.value : k_never;
-}
 
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  Release(Run& run, const CommandOutcome& outcome, Instant limit)
+  // `marks`: the work has earned a marker. The klock process of a batch stays for an item's, if need be.
+  Release(Run& run, const Work& work, bool marks, Instant limit)
       : context_(run.context()),
         signals_(run.signals),
         claims_(run.plan.claims),
-        marker_limit_(limit_for_late_marker(run, outcome)),
+        patience_(run.settings, marks && !run.request.item ? run.locks->deadline() : Instant(),
+                  work.is_signalled),
         limit_(limit) {}
 
   enum class End {
@@ -49,22 +42,16 @@ class Release {
   // Returns nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
   std::optional<End> release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome, Instant until);
 
-  // Writes the marker of --once, if the release has failed at that and --if-unavailable lets us wait.
-  // Returns whether it has written the marker.
-  bool write_owed_marker(const HeldLock& lock);
+  // Writes the marker of --once, unless the release of `lock` has done so.
+  Status write_owed_marker(const HeldLock& lock);
 
-  bool has_given_up() const { return given_up_; }
+  bool is_signalled() const { return is_signalled_; }
   bool has_marked() const { return has_marked_; }
 
  private:
-  bool may_mark_late() const { return !given_up_ && BootClock::now() < marker_limit_; }
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
-  void note_marker(bool complete, ReleaseResult& released);
-  void tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const;
-  bool gives_up();
-  std::string doubtful_mark() const {
-    return "the mark of --once may be missing: see '" + context_.command("once show") + "'";
-  }
+  void tell_of_wait(const HeldLock& lock, const std::string& why);
+  void take_signals();
   const Claim& claim_of(const HeldLock& lock) const {
     return *std::find_if(claims_.begin(), claims_.end() - 1,
                          [&](const Claim& claim) { return claim.lock.as_typed() == lock.name; });
@@ -73,10 +60,12 @@ class Release {
   const Context& context_;
   SignalReader& signals_;
   const std::vector<Claim>& claims_;
-  const Instant marker_limit_;
-  const Instant limit_;  // for a release that writes no marker
-  bool owes_marker_ = false;
+  MarkerPatience patience_;
+  Instant limit_;  // for a release that writes no marker
+  bool is_signalled_ = false;
+  bool is_store_away_ = false;  // the release with the marker is unconfirmed
   bool has_marked_ = false;
+  bool has_told_of_wait_ = false;
   const Instant begun_ = BootClock::now();
   std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
   bool given_up_ = false;                            // a signal came: no lock gets another round
@@ -89,11 +78,12 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     context_.explain(lock.name, what);
     return end;
   };
+  const Instant now = BootClock::now();
   if (lock.lost) {
     lock.hold->release_as_lost(how.reason);
+    if (complete && now >= lock.lease.deadline) tell_of_wait(lock, k_lease_ended_first);
     return End::unknown;
   }
-  const Instant now = BootClock::now();
   const Instant limit = lock.lease.deadline == k_never
                             ? now + k_unleased_time
                             : std::min(lock.lease.deadline, complete ? k_never : limit_);
@@ -101,8 +91,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (!trouble.empty() && (given_up_ || now >= limit)) return unconfirmed(lock, complete, trouble);
   if (now >= lock.lease.deadline) {
     lock.hold->release_as_lost(k_lease_ended_first);
-    if (complete && may_mark_late()) return unconfirmed(lock, true, k_lease_ended_first);
-    if (complete) context_.tell(lock.name, k_lease_ended_first, doubtful_mark());
+    if (complete) tell_of_wait(lock, k_lease_ended_first);
     return complete ? End::unknown : ends(End::unknown, k_lease_ended_first);
   }
   Instant deadline = std::min(until, limit);
@@ -114,79 +103,50 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       return unconfirmed(lock, complete, trouble);
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
-    note_marker(complete, *released);
-    tell_remarks(lock, *released, complete ? outcome.asked_to_end : 0);
+    has_marked_ |= complete && released->marker && released->status == Released::done;
+    if (released->reclaimed) context_.tell(lock.name, k_reclaimed_text);
     if (released->stop) outcome.record_stop_request(lock.name, *released->stop);
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
-    if (!gives_up()) continue;
-    if (!claim_of(lock).in_series)
-      return unconfirmed(lock, complete, "interrupted before the release was confirmed");
-    // A signal to a batch often meets the release of an item, which would be done again without its marker.
+    take_signals();
+    if (!given_up_) continue;
+    if (!complete) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
+    // The work would be done again without its marker, so that gets one try that no signal ends.
     interrupt = {};
     deadline = std::min(deadline, context_.deadline());
   }
 }
 
-// A marker that we will write later does not count as missing.
-void Release::note_marker(bool complete, ReleaseResult& released) {
-  has_marked_ |= complete && released.marker && released.status == Released::done;
-  if (released.marker || !may_mark_late()) return;
-  owes_marker_ = true;
-  released.marker = {};
-}
-
-// `signal` has asked a command to end whose work is marked as completed; otherwise it is 0.
-void Release::tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const {
-  if (released.reclaimed) context_.tell(lock.name, k_reclaimed_text);
-  if (const Status& marked = released.marker; !marked)
-    context_.tell(lock.name,
-                  "the command succeeded, but the mark of --once is missing: " + marked.error().what,
-                  "the next run will do the work again");
-  // Only the user knows whether a graceful end means that the work is done.
-  if (released.marker && released.status == Released::done && signal != 0)
-    context_.tell(lock.name,
-                  "the command has exited with 0 after SIG" + signal_name(signal) +
-                      ", so --once counts its work as completed",
-                  "if the work is unfinished, remove the mark with '" + context_.command("once clear") + "'");
-}
-
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
-  std::string hint = lock.lease.deadline == k_never ? "" : "the lease ends by itself";
-  if (complete) hint += std::string(hint.empty() ? "" : ", but ") + doubtful_mark();
-  if (complete && may_mark_late()) {
-    owes_marker_ = true;
-    hint = "waiting for the store, to set the mark of --once";
-  }
-  context_.tell(lock.name, why, hint);
+  is_store_away_ |= complete;
+  if (complete && BootClock::now() < patience_.limit())
+    tell_of_wait(lock, why);
+  else
+    context_.tell(lock.name, why, lock.lease.deadline == k_never ? "" : "the lease ends by itself");
   return End::unknown;
 }
 
-bool Release::write_owed_marker(const HeldLock& lock) {
-  if (!owes_marker_) return false;
-  const Interrupt interrupt{signals_.fd()};
-  std::string why = "interrupted before the mark was confirmed";
-  while (!given_up_ && !gives_up()) {
-    const Status written = write_late_marker(*context_.store, claim_of(lock), marker_limit_, interrupt);
-    if (written) {
-      context_.tell(lock.name, "the mark of --once is set now");
-      has_marked_ = true;
-      return true;
-    }
-    if (is_raised(interrupt)) continue;
-    why = written.error().what;
-    break;
-  }
-  context_.tell(lock.name, why, doubtful_mark());
-  return false;
+void Release::tell_of_wait(const HeldLock& lock, const std::string& why) {
+  has_told_of_wait_ = true;
+  context_.tell(lock.name, why, k_waiting_to_mark);
 }
 
-bool Release::gives_up() {
-  bool give_up = false;
-  while (const auto signal = signals_.take()) give_up |= ends_waiting(static_cast<int>(signal->ssi_signo));
-  given_up_ |= give_up;
-  return give_up;
+Status Release::write_owed_marker(const HeldLock& lock) {
+  if (has_marked_) return {};
+  const Instant limit = patience_.limit();
+  Status written = write_late_marker(*context_.store, claim_of(lock), patience_,
+                                     is_store_away_ ? Instant() : context_.deadline(), signals_);
+  is_signalled_ |= patience_.limit() != limit;
+  if (written && has_told_of_wait_) context_.tell(lock.name, "the mark of --once is set now");
+  return written;
+}
+
+void Release::take_signals() {
+  if (!patience_.take_signals(signals_)) return;
+  is_signalled_ = true;
+  limit_ = std::min(limit_, context_.deadline());
+  given_up_ = BootClock::now() >= patience_.limit();
 }
 
 // Takes back the result of a run that a newer one has replaced, as that is no failure of its job. A short run
@@ -205,8 +165,8 @@ void excuse_if_replaced(LockSet& locks, CommandOutcome& outcome, Interrupt inter
     static_cast<void>(locks.set_command_started(false));
 }
 
-// The store has seen the hold expire, or has forgotten it, and the job would count as late. `ended` is the
-// end of the command.
+// The store has seen the hold expire or be forced, or has forgotten it, and the job would count as late.
+// `ended` is the end of the command.
 void record_late_success(Run& run, Instant ended) {
   Event start = event_of(EventKind::acquired, run.plan.claims.front());
   Event end = event_of(EventKind::released, run.plan.claims.front());
@@ -228,8 +188,9 @@ void release_locks(Run& run, Work& work) {
   if (run.request.replace) excuse_if_replaced(locks, outcome, Interrupt{run.signals.fd()});
   // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
   const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
-  const bool completed = work.may_mark && !work.answer && outcome.wait_status == 0 &&
-                         outcome.stopped == StopCause::none && outcome.lost.empty();
+  const bool marks = run.request.once && work.earns_mark();
+  const bool succeeded = result_of(outcome) == RunResult::succeeded && !work.failure &&
+                         !(run.request.once && outcome.passed_on != 0);
   const bool found_done = work.answer == Answer::work_is_done;
   const std::string reason =
       found_done ? "the check of --unless says that the work is done"
@@ -240,27 +201,31 @@ void release_locks(Run& run, Work& work) {
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
   const Instant ended = BootClock::now();
-  Release release(run, outcome, limit);
+  Release release(run, work, marks, limit);
+  CommandOutcome afterwards;
   bool any_lost = false;
   bool all_free = true;
   release_in_rounds(order.size(), std::min(limit, locks.deadline()), [&](std::size_t index, Instant until) {
     HeldLock& lock = *order[index];
     const HoldEnd how{.kind = EventKind::released,
                       .reason = reason,
-                      .succeeded = !any_lost && result_of(outcome) == RunResult::succeeded,
-                      .write_marker = !any_lost && completed && run.request.once && locks.is_first(lock),
+                      .succeeded = !any_lost && succeeded,
+                      .write_marker = !any_lost && marks && locks.is_first(lock),
                       .found_done = found_done};
-    const auto end = release.release(lock, how, outcome, until);
+    const auto end = release.release(lock, how, work.is_settled ? afterwards : outcome, until);
     if (!end) return false;
     all_free &= end == Release::End::free;
-    any_lost |= end == Release::End::not_ours;
+    any_lost |= end == Release::End::not_ours && !work.is_settled;
     return true;
   });
-  if (!any_lost && release.write_owed_marker(locks.first()) && result_of(outcome) == RunResult::succeeded &&
-      !run.request.item)
-    record_late_success(run, ended);
-  work.is_marked = release.has_marked();
-  work.is_signalled |= release.has_given_up();
+  work.may_mark &= !any_lost;
+  if (marks && !any_lost) {
+    work.marked = release.write_owed_marker(locks.first());
+    const bool is_unrecorded = !release.has_marked() || afterwards.stop_request;
+    if (work.marked && is_unrecorded && result_of(outcome) == RunResult::succeeded && !run.request.item)
+      record_late_success(run, ended);
+  }
+  work.is_signalled |= release.is_signalled();
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();
 }

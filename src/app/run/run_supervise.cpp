@@ -13,6 +13,7 @@
 #include "proc/survivors.hpp"
 
 #include <algorithm>
+#include <map>
 
 namespace klock {
 namespace {
@@ -111,20 +112,29 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 
 }  // namespace
 
-void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task) {
-  HeldLock& lock = run.locks->first();
-  if (lock.lease.deadline == k_never) return task();
-  Renewer renewer(*lock.hold, lock.lease, run.settings.ttl.value, [](Instant) {});
-  // A quick task must not interrupt a request, as that would cost the connection.
-  static_cast<void>(renewer.start(std::min(renewer.first_due(), BootClock::now() + k_settled)));
+void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task,
+                  Renewer::WhenAsked when_asked) {
+  std::map<HeldLock*, Renewer> renewers;
+  for (HeldLock& lock : run.locks->held()) {
+    if (lock.lease.deadline == k_never) continue;
+    Renewer& renewer =
+        renewers
+            .try_emplace(
+                &lock, *lock.hold, lock.lease, run.settings.ttl.value, [](Instant) {}, when_asked)
+            .first->second;
+    // A quick task must not interrupt a request, as that would cost the connection.
+    static_cast<void>(renewer.start(std::min(renewer.first_due(), BootClock::now() + k_settled)));
+  }
   task();
-  renewer.stop();
-  lock.lease.deadline = renewer.deadline();
-  for (const RenewalEvent& event : renewer.take_events()) {
-    if (const auto* lost = std::get_if<Lost>(&event)) end.record_loss(lock, *lost);
-    if (const auto* asked = std::get_if<StopAsked>(&event))
-      end.record_stop_request(lock.name, asked->request);
-    if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock.name, k_reclaimed_text);
+  for (auto& [lock, renewer] : renewers) {
+    renewer.stop();
+    lock->lease.deadline = renewer.deadline();
+    for (const RenewalEvent& event : renewer.take_events()) {
+      if (const auto* lost = std::get_if<Lost>(&event)) end.record_loss(*lock, *lost);
+      if (const auto* asked = std::get_if<StopAsked>(&event))
+        end.record_stop_request(lock->name, asked->request);
+      if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock->name, k_reclaimed_text);
+    }
   }
 }
 

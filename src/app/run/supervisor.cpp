@@ -228,6 +228,8 @@ void Supervisor::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
     if (end_.asked_to_end == 0 && asks_batch_to_end(number, item_signal_)) end_.asked_to_end = number;
+    // The terminal has sent such a signal to the command too, so the guard does not pass it on.
+    if (asks_to_end(number) && signal->ssi_code == SI_KERNEL) end_.passed_on = number;
     if (item_signal_ != 0 && number == k_stop_runs_signal)
       command_.stop(StopCause::forced);
     else
@@ -286,7 +288,7 @@ Result<bool> Supervisor::on_command_event() {
       end_.wait_status = ended->wait_status;
       end_.stopped = ended->stopped;
       end_.leftover = ended->leftover;
-      end_.passed_on = ended->passed_on;
+      if (ended->passed_on != 0) end_.passed_on = ended->passed_on;
       end_.outlasted = ended->outlasted;
       return true;
     }

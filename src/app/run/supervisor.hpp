@@ -39,8 +39,8 @@ struct CommandOutcome {
   std::string lock;                         // the lock that `lost` or `stop_request` is about
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT; see treat_as_item()
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
-  int passed_on = 0;                        // these two are those of CommandEnded
-  int outlasted = 0;
+  int passed_on = 0;                        // the last ending signal that has reached the command
+  int outlasted = 0;                        // see CommandEnded
   Leftover leftover = Leftover::none;
   std::string survivor;  // the warning about a process that a stop has missed, for the log
 };

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: MIT
+// What a run does before and after its command, so that the marker of --once means that the work is done.
+#include "app/marks/late_marker.hpp"
+#include "app/run/run.hpp"
+#include "app/run/shell_command.hpp"
+#include "config/values/duration.hpp"
+#include "util/exit_status.hpp"
+#include "util/text/shell_word.hpp"
+
+#include <sys/wait.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_time_to_confirm_work = std::chrono::seconds(1);
+
+// nullopt: the store does not answer.
+std::optional<bool> is_undisturbed(HeldLock& lock) {
+  const Instant now = BootClock::now();
+  const auto state =
+      lock.hold->confirm(now + std::min(k_time_to_confirm_work, (lock.lease.deadline - now) / 4), {});
+  if (!state) return std::nullopt;
+  const auto* const held = std::get_if<Renewed>(&*state);
+  return held != nullptr && !held->stop;
+}
+
+std::string marking_command(const Run& run) {
+  const Setting<Duration>& keep = run.settings.once_ttl;
+  const std::string options =
+      "--once " + shell_word(*run.request.once) +
+      (keep.origin == Origin::flag ? " --once-ttl " + format_duration(keep.value) : "");
+  return run.context().command("run",
+                               options + " " + lock_arguments(run.request.name, run.request.key) + " true");
+}
+
+}  // namespace
+
+bool Work::earns_mark() const {
+  return may_mark && !failure && !answer && end.wait_status == 0 && end.passed_on == 0 &&
+         end.stopped == StopCause::none && end.lost.empty();
+}
+
+void watch_disks(Run& run) {
+  if (!run.settings.sync.value) return;
+  run.flush.emplace().watch_directory(".");
+  if (run.request.output) run.flush->watch_file(*run.request.output);
+}
+
+Result<bool> prepare_mark(Run& run) {
+  if (!run.request.once) return true;
+  KLOCK_TRY(markers, run.context().store->markers());
+  if (const Status prepared = markers->prepare_markers(); !prepared) {
+    run.command.reset();
+    run.locks->give_up(prepared.error().what);
+    run.outcome.failed(prepared.error(), run.context().fail(run.request.name, prepared.error()));
+    record_failed_start(run);
+    return false;
+  }
+  watch_disks(run);
+  return true;
+}
+
+Status flush_disks(const Run& run) {
+  return run.flush->run([&](const std::string& mount_point) {
+    run.context().tell(run.request.name,
+                       "warning: the file system at " + mount_point + " is still not flushed",
+                       "klock goes on without it; check that disk");
+  });
+}
+
+void flush_work(Run& run, Work& work) {
+  if (!run.flush || !work.earns_mark()) return;
+  // The release could not tell a loss during the command from one during the flush, so we ask now.
+  bool is_disturbed = false;
+  work.is_settled = true;
+  for (HeldLock& lock : run.locks->held()) {
+    const std::optional<bool> answer = is_undisturbed(lock);
+    work.is_settled &= answer == true;
+    is_disturbed |= answer == false;
+  }
+  CommandOutcome meanwhile;
+  const auto flush = [&] {
+    if (const Status flushed = flush_disks(run); !flushed) work.failure = flushed.error();
+  };
+  renew_during(run, is_disturbed ? work.end : meanwhile, flush, Renewer::WhenAsked::go_on);
+}
+
+std::string broken_pipe_hint(const Run& run, const CommandOutcome& end) {
+  if (end.wait_status != W_EXITCODE(k_exit_signal + SIGPIPE, 0) ||
+      !needs_pipefail(run.request.shell_command.value_or("")))
+    return {};
+  return "the string of -c runs with pipefail, so a writer fails if its reader ends early, as head does; to "
+         "allow "
+         "that, begin with 'set +o pipefail;'";
+}
+
+void report_mark(Run& run, const Work& work) {
+  RunOutcome& outcome = run.outcome;
+  if (!run.request.once || outcome.report.outcome != Outcome::completed || !outcome.report.command_exit)
+    return;
+  const std::string& name = run.request.name;
+  if (const int signal = work.end.passed_on; signal != 0) {
+    outcome.settle(Outcome::interrupted, k_exit_signal + signal);
+    run.context().tell(name,
+                       "the command has exited with " + std::to_string(*outcome.report.command_exit) +
+                           " after SIG" + signal_name(signal) + ", so no mark is set",
+                       "if its work is complete, set the mark with: " + marking_command(run));
+  } else if (const std::string hint = broken_pipe_hint(run, work.end); !hint.empty()) {
+    run.context().tell(name, "the command has exited with 141, so no mark is set", hint);
+  } else if (work.failure || !work.marked) {
+    const Error error =
+        work.failure ? *work.failure : missing_mark(work.marked.error().what, marking_command(run));
+    outcome.failed(error, run.context().fail(name, error));
+  }
+}
+
+}  // namespace klock

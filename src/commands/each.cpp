@@ -11,6 +11,7 @@
 #include "app/run/shell_command.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
+#include "flock/file_name.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/threads/shared_memory.hpp"
@@ -73,6 +74,8 @@ Status call_steps(Run& run, Batch& batch) {
   batch.owed = owed.get();
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start || !prepare_output_dir(run, batch.request)) return {};
+  if (batch.request.output_dir && !records_output(run.settings))
+    batch.stored_directory = real_path(*batch.request.output_dir);
   batch.id = run.plan.claims.front().token.id();
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};

@@ -170,6 +170,11 @@ Status check_kill_after(const Settings& settings) {
                  "use --ttl " + format_duration(settings.kill_after.value * 3) + " or more");
 }
 
+bool records_output(const Settings& settings) {
+  const auto* const local = std::get_if<LocalUrl>(&settings.url);
+  return settings.record_output.value || (local != nullptr && local->directory.empty());
+}
+
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand) {
   std::vector<std::string> lines = setting_lines(settings, subcommand);
   for (const std::string_view variable : settings.libpq_variables)

@@ -50,8 +50,8 @@ inline constexpr char k_password_url[] = "password url";
 // further statement of the user's.
 inline constexpr char k_inherits_store[] = "inherits store";
 
-// When a StoreDoubt keeps klock from opening the store. `unless_stated`: except with --url. A doubt that is no
-// refusal is a warning.
+// When a StoreDoubt keeps klock from opening the store. `unless_stated`: except with --url. A doubt that is
+// no refusal is a warning.
 enum class Refusal { never, unless_stated, always };
 
 // A sign that the user means other locks than the settings give.
@@ -101,6 +101,10 @@ Status check_kill_after(const Settings& settings);
 Duration kill_after_within_lease(const Settings& settings);
 // Returns kill-after as the user gave it, or else its full default, however short the lease is.
 Duration wanted_kill_after(const Settings& settings);
+
+// Whether the output of a failure may be stored: with --record-output, or in the default store, which is
+// private.
+bool records_output(const Settings& settings);
 
 // The lines that -v prints about the subcommand's settings, such as "ttl 2m (default)", followed by
 // Settings::remarks. Option::told says which settings appear. Never shows a secret.

@@ -77,6 +77,7 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
       json.add("version", failure.key.substr(report.round.size()));
       json.add("time_ms", failure.time_ms + offset_ms);
       if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
+      if (!failure.output_file.empty()) json.add("file", job_field(shortened(failure.output_file, longest)));
       text += json.ascii_text() + '\n';
     }
     if (text.size() <= k_largest_report) return text;
@@ -106,10 +107,10 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
     const StoredJson line(lines[i]);
     const std::string lock = line.text("lock");
     if (lock.empty()) return std::nullopt;
-    report.failures.push_back({job_text(line.text("item")), job_text(line.text("cause")),
-                               batch.name + ':' + lock, report.round + line.text("version"), report.host,
-                               report_time(line, "time_ms"),
-                               shortened(job_text(line.text("output")), k_longest_output)});
+    report.failures.push_back(
+        {job_text(line.text("item")), job_text(line.text("cause")), batch.name + ':' + lock,
+         report.round + line.text("version"), report.host, report_time(line, "time_ms"),
+         shortened(job_text(line.text("output")), k_longest_output), job_text(line.text("file"))});
   }
   const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
                         !report.round.empty() && count("listed") == report.failures.size();

@@ -9,7 +9,10 @@ namespace klock {
 
 inline constexpr std::size_t k_largest_report = std::size_t{100} << 10;  // bytes
 inline constexpr std::size_t k_most_failures = 100;                      // in a report, and on display
-inline constexpr std::size_t k_longest_output = 200;                     // bytes, of ItemFailure::output
+inline constexpr std::size_t k_longest_output_line = 200;                // bytes
+inline constexpr std::size_t k_output_lines = 3;
+inline constexpr std::size_t k_longest_output =
+    k_output_lines * (k_longest_output_line + 1) - 1;  // of ItemFailure::output
 
 // A last report has one of two places, according to whether it has failures. So a single write keeps both the
 // newest report and the newest with failures, however the calls race.
@@ -50,7 +53,8 @@ struct ItemFailure {
   std::string key;          // of the item's mark, which begins with the round
   std::string host;
   std::int64_t time_ms = 0;
-  std::string output = {};  // the last line of the attempt, with --output-dir; "": none
+  std::string output = {};       // the last lines of the attempt, with --output-dir; "": none
+  std::string output_file = {};  // the path on `host` of an output that is not stored; never opened
 
   bool operator==(const ItemFailure&) const = default;
 };

@@ -84,10 +84,11 @@ std::string joined_line(const Claim& claim, const std::string& hold_id) {
   return fields_before_id(event) + fields_from_id(event, {}, true) + '\t' + job_field(hold_id);
 }
 
-std::string output_line(const Claim& claim, std::string_view output) {
+std::string output_line(const Claim& claim, std::string_view output, std::string_view file) {
   Event event = event_of(EventKind::waiting, claim);
   event.id += k_output_suffix;
-  return fields_before_id(event) + fields_from_id(event, end_of_output(output), false);
+  return fields_before_id(event) + fields_from_id(event, end_of_output(output), false) +
+         (file.empty() ? "" : "\t\t" + job_field(shortened(file, k_longest_output_path)));
 }
 
 std::string shifted_lines(std::string_view lines, Milliseconds offset) {
@@ -122,10 +123,10 @@ std::string JobLine::result_in_words() const {
 }
 
 std::optional<JobLine> parse_job_line(std::string_view text) {
-  std::array<std::string_view, 12> fields;
+  std::array<std::string_view, 13> fields;
   for (std::size_t i = 0, at = 0; i < fields.size() && at <= text.size(); at += fields[i++].size() + 1)
     fields[i] = text.substr(at, text.find('\t', at) - at);
-  const auto& [time, name, held, result, id, reason, expect, user, host, key, flags, hold] = fields;
+  const auto& [time, name, held, result, id, reason, expect, user, host, key, flags, hold, file] = fields;
   const auto when = time_in_field(time);
   const auto event = parse_event_name(name);
   if (!when || !event || key.empty()) return std::nullopt;
@@ -150,6 +151,7 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
       .user = user,
       .host = host,
       .key = key,
+      .file = file,
       .is_named = flags.find('N') != flags.npos,
       .is_reader = flags.find('R') != flags.npos,
       .ends_late = flags.find('L') != flags.npos};

@@ -4,16 +4,16 @@
 // A line is ASCII text. It begins with a newline, which ends a damaged line before it, and has these fields,
 // separated by tabs:
 //
-//   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key  [flags  [hold]]
+//   time (ms)  event  held (ms)  result  id  reason  expect (ms)  user  host  key  [flags  [hold  [file]]]
 //
 // The field `event` is the name of an event of the log. A line that is no such event borrows a name, and has
 // no result. Only job_line.cpp knows these encodings:
 //
 //   a start that gets no hold of its own   waiting, with the id "ID.expect"
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
-//   the output of a run                    waiting, with the id "ID.output" and the text in `reason`
-//   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
-//   a skip by --unless                     released, with no result, and the flag U or a fixed reason
+//   the output of a run                    waiting, with the id "ID.output" the text in `reason`, and a path
+//   in `file` a pause, or its end                    paused, with its length or 0 in `held`, which may be
+//   empty a skip by --unless                     released, with no result, and the flag U or a fixed reason
 #pragma once
 
 #include "lease/event.hpp"
@@ -40,10 +40,12 @@ std::string job_line_tail(const Event& event);
 // These lines have this host's present time. Precondition: Claim::job is set.
 std::string expectation_line(const Claim& claim);
 std::string joined_line(const Claim& claim, const std::string& hold_id);
-std::string output_line(const Claim& claim, std::string_view output);
+std::string output_line(const Claim& claim, std::string_view output, std::string_view file = {});
 
 // Adds `offset` to the time of each line.
 std::string shifted_lines(std::string_view lines, Milliseconds offset);
+
+inline constexpr std::size_t k_longest_output_path = 1000;  // bytes, in a record or a report
 
 // What a record keeps of `output`: at most the last ten lines and 1,000 bytes, without blanks at the end.
 std::string_view end_of_output(std::string_view output);
@@ -64,7 +66,7 @@ struct JobLine {
   std::int64_t at_ms = 0;
   std::optional<Milliseconds> held, expect;
   // Only the starts and ends of one run share an `id`. `hold` is the id of the run's hold.
-  std::string_view text, id, hold, output_of, reason, user, host, key;
+  std::string_view text, id, hold, output_of, reason, user, host, key, file;
   bool is_named = false, is_reader = false, ends_late = false;  // see JobRef
 
   bool is_start() const { return kind == Kind::start; }

@@ -86,6 +86,7 @@ JobRun run_of_lines(const JobSummary& summary, const std::vector<JobLine>& lines
           .succeeded = line.is_success(),
           .result = line.result_in_words(),
           .output = output ? std::string(end_of_output(job_text(lines[*output].reason))) : "",
+          .output_file = output ? job_text(lines[*output].file) : "",
           .place = run.place,
           .ends_late = line.ends_late};
 }

@@ -35,10 +35,11 @@ struct JobRun {
   std::int64_t start_ms = 0;
   std::optional<Milliseconds> held = {};
   bool succeeded = false;
-  std::string result = {};  // such as "exit 1" or "forced"
-  std::string output = {};  // only of the newest failure
-  std::size_t place = 0;    // in the record: of the run's end, or else of its start
-  bool ends_late = false;   // see JobRef
+  std::string result = {};       // such as "exit 1" or "forced"
+  std::string output = {};       // only of the newest failure
+  std::string output_file = {};  // likewise: the path on `host` of an output that is not stored; never opened
+  std::size_t place = 0;         // in the record: of the run's end, or else of its start
+  bool ends_late = false;        // see JobRef
 };
 
 struct JobRecord {

@@ -44,13 +44,15 @@ inline Json pause_json(const Pause& pause) {
 inline Json batch_json(const BatchStatus* batch) {
   if (batch == nullptr || !batch->counts) return nullptr;
   Json failures = Json::array();
-  for (const ItemFailure& failure : batch->failures)
+  for (const ItemFailure& failure : batch->failures) {
     failures.push_back({{"item", failure.item},
                         {"lock", failure.lock},
                         {"host", failure.host},
                         {"time", text_or_null(utc_time(failure.time_ms))},
                         {"cause", failure.cause},
                         {"output", text_or_null(failure.output)}});
+    if (!failure.output_file.empty()) failures.back()["output_file"] = failure.output_file;
+  }
   return {{"items", batch->counts->items},
           {"done", batch->counts->done},
           {"failed", batch->failed},

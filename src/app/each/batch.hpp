@@ -34,6 +34,7 @@ struct Batch {
   int output_fd = -1;   // of --output
   std::string id = {};  // of the call's own claim
   OwedMarks* owed = nullptr;
+  std::string stored_directory = {};  // the absolute --output-dir, if reports have paths in place of output
 
  private:
   const std::string key_;  // the version of a file follows

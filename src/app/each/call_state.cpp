@@ -80,6 +80,8 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
     report.failures.push_back({std::string(item), failure.cause.data(), batch.names.lock_of(item).name,
                                batch.key_of(item).value_or(report.round), report.host, boot_ms(failure.time),
                                failure.output.data()});
+    if (!batch.stored_directory.empty())
+      report.failures.back().output_file = batch.stored_directory + '/' + output_name_of(item);
   }
   return report;
 }

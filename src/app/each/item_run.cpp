@@ -229,8 +229,8 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
   Run run{request, context.settings, *reader, FallbackPolicy(context)};
   auto result = item_steps(batch, run, request, item, worker);
   if (run.command && run.command->is_guard_idle()) worker.idle_command = std::move(run.command);
-  if (result && result->end == ItemEnd::failed)
-    result->output = shortened(run.output.last_line(), k_longest_output);
+  if (result && result->end == ItemEnd::failed && records_output(context.settings))
+    result->output = run.output.last_lines(k_output_lines, k_longest_output_line);
   return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};
 }
 

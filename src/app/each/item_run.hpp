@@ -12,7 +12,7 @@ struct ItemResult {
   ItemEnd end = ItemEnd::untried;
   std::string cause = {};           // of a failure, without a word of the command
   std::optional<Error> error = {};  // concerns the whole call, and has not been printed
-  std::string output = {};  // of a failure with --output-dir: the last line, k_longest_output bytes at most
+  std::string output = {};          // of a failure with --output-dir: see ItemFailure::output
 };
 
 // What a worker keeps from item to item.

@@ -3,6 +3,8 @@
 
 #include "util/files/descriptors.hpp"
 #include "util/files/same_inode.hpp"
+#include "util/text/join.hpp"
+#include "util/text/unicode.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -99,11 +101,16 @@ std::string OutputFile::tail() const {
   return without_overwritten_parts({text.data(), got > 0 ? static_cast<std::size_t>(got) : 0});
 }
 
-std::string OutputFile::last_line() const {
+std::string OutputFile::last_lines(std::size_t count, std::size_t longest) const {
   std::string text = tail();
   std::erase(text, '\0');
-  text.erase(text.find_last_not_of(" \t\n") + 1);
-  return text.substr(text.rfind('\n') + 1);
+  std::vector<std::string> lines;
+  while (lines.size() < count && !text.erase(text.find_last_not_of(" \t\n") + 1).empty()) {
+    const std::size_t start = text.rfind('\n') + 1;
+    lines.insert(lines.begin(), shortened(text.substr(start), longest));
+    text.erase(start);
+  }
+  return join(lines, "\n");
 }
 
 // XFS and ext4 refuse writes while they still count a few blocks as available.

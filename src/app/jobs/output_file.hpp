@@ -30,8 +30,11 @@ class OutputFile {
   // The end of the text between begin() and end(); "" unless the file is regular and readable. A line with
   // carriage returns is reduced to its last part that is not empty, and each line ends in a newline.
   std::string tail() const;
-  // The last line of tail() that is not blank, without NULs and the blanks at its end; "" if there is none.
-  std::string last_line() const;
+  // The last `count` lines of tail() that are not blank, each cut to `longest` bytes. They have no NULs, no
+  // blanks at their ends, and newlines only between them.
+  std::string last_lines(std::size_t count, std::size_t longest) const;
+
+  bool has_text() const { return static_cast<bool>(reader_); }  // the file is regular and readable
   // Whether the file's file system is full now. False unless the file is regular and readable.
   bool is_disk_full() const;
 

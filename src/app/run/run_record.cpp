@@ -3,6 +3,7 @@
 #include "app/jobs/job_writer.hpp"
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
+#include "flock/file_name.hpp"
 
 #include <algorithm>
 
@@ -32,7 +33,7 @@ std::string text_of_failed_start(int error) {
 
 // The text that is stored for a failure. The counts of a batch stay its last line.
 std::string text_of_failure(const Run& run, const Work& work) {
-  std::string text = work.output ? *work.output : run.output.tail();
+  std::string text = work.output ? *work.output : records_output(run.settings) ? run.output.tail() : "";
   if (!run.request.output) return text;
   if (work.end.exec_error) text += text_of_failed_start(*work.end.exec_error);
   if (run.output.is_disk_full())
@@ -131,8 +132,11 @@ void record_work(Run& run, const Work& work) {
   if (report.exit_status == 0 || report.outcome == Outcome::skipped ||
       (run.locks->lease().joined && !run.has_joined_start))
     return;
-  if (const std::string output = text_of_failure(run, work); !output.empty())
-    JobWriter(run.context()).append(claim.job->name, output_line(claim, output));
+  const std::string output = text_of_failure(run, work);
+  const std::string file =
+      run.output.has_text() && !records_output(run.settings) ? real_path(*run.request.output) : "";
+  if (!output.empty() || !file.empty())
+    JobWriter(run.context()).append(claim.job->name, output_line(claim, output, file));
 }
 
 }  // namespace klock

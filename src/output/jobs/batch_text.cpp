@@ -4,6 +4,7 @@
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "util/text/percent.hpp"
+#include "util/text/split.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
@@ -61,14 +62,29 @@ std::string time_to_go(const BatchCounts& counts) {
   return counts.remaining ? human_duration(std::chrono::ceil<std::chrono::seconds>(*counts.remaining)) : "";
 }
 
+std::string describe_output_file(const std::string& host, const std::string& path) {
+  return "its output is in " + escape_text(host, 255) + ':' + escape_text(path, 2000);
+}
+
+std::string failure_line(const ItemFailure& failure) {
+  std::string line = "failed on " + escape_text(failure.host, 255) + " at " + local_time(failure.time_ms) +
+                     ": " + terminal_safe(failure.item) + ": " + terminal_safe(failure.cause);
+  for (const std::string& written : split_at(failure.output, '\n')) line += ": " + terminal_safe(written);
+  if (!failure.output_file.empty()) line += "; " + describe_output_file(failure.host, failure.output_file);
+  return line;
+}
+
 std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t most) {
+  const std::size_t shown = std::min(batch.failures.size(), most);
   std::vector<std::string> lines;
-  for (const ItemFailure& failure : std::span(batch.failures).first(std::min(batch.failures.size(), most)))
-    lines.push_back("failed on " + escape_text(failure.host, 255) + " at " + local_time(failure.time_ms) +
-                    ": " + terminal_safe(failure.item) + ": " + terminal_safe(failure.cause) +
-                    (failure.output.empty() ? "" : ": " + terminal_safe(failure.output)));
-  if (!lines.empty() && batch.failed > lines.size())
-    lines.push_back("and " + std::to_string(batch.failed - lines.size()) + " more failed");
+  for (ItemFailure failure : std::span(batch.failures).first(shown)) {
+    const bool has_lines_below = failure.output.find('\n') != std::string::npos;
+    const std::string below = has_lines_below ? std::exchange(failure.output, {}) : "";
+    lines.push_back(failure_line(failure));
+    for (const std::string& written : split_at(below, '\n')) lines.push_back("  " + terminal_safe(written));
+  }
+  if (shown > 0 && batch.failed > shown)
+    lines.push_back("and " + std::to_string(batch.failed - shown) + " more failed");
   return lines;
 }
 

@@ -11,7 +11,13 @@ std::string progress_bar(const BatchCounts& counts, std::size_t cells);  // "[##
 std::string done_of_items(const BatchCounts& counts);                    // "1204/2000"
 std::string time_to_go(const BatchCounts& counts);                       // "4m05s"; "" without an estimate
 
-// A line for each of the `most` newest failures, and a line with the number of the others.
+// "its output is in db1:/var/log/backup.log"
+std::string describe_output_file(const std::string& host, const std::string& path);
+
+// One line about `failure`, with the lines of its output one after the other.
+std::string failure_line(const ItemFailure& failure);
+
+// The lines for each of the `most` newest failures, and a line with the number of the others.
 std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t most);
 
 // The lines of `klock status` about the batch `name`: its counts, the oldest of its running items, and its

@@ -12,7 +12,7 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
   Json all = Json::array();
   for (const JobStatus& job : jobs) {
     Json runs = Json::array();
-    for (const JobRun& run : job.runs)
+    for (const JobRun& run : job.runs) {
       runs.push_back({{"start", utc_time(run.start_ms)},
                       {"host", run.host},
                       {"user", run.user},
@@ -20,6 +20,8 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
                       {"succeeded", run.succeeded},
                       {"result", run.result},
                       {"output", text_or_null(run.output)}});
+    if (!run.output_file.empty()) runs.back()["output_file"] = run.output_file;
+  }
     all.push_back(
         {{"name", job.name},
          {"state", job_state_name(job.state)},

@@ -94,17 +94,27 @@ std::vector<std::string> output_lines(const JobStatus& job) {
   return lines;
 }
 
+// Says where the output of the job's failure is, if the store has only its path; otherwise "".
+std::string place_of_output(const JobStatus& job) {
+  if (!job.has_failed || job.runs.front().output_file.empty()) return {};
+  return describe_output_file(job.runs.front().host, job.runs.front().output_file);
+}
+
 std::vector<std::string> lines_below_row(const JobStatus& job) {
-  if (job.batch && !job.batch->failures.empty()) return failure_lines(*job.batch, k_most_failures);
-  if (job.batch && job.batch->is_mended) return {"its failed items have been done since"};
-  return output_lines(job);
+  const bool has_failed_items = job.batch && !job.batch->failures.empty();
+  if (!has_failed_items && job.batch && job.batch->is_mended)
+    return {"its failed items have been done since"};
+  std::vector<std::string> lines =
+      has_failed_items ? failure_lines(*job.batch, k_most_failures) : output_lines(job);
+  if (std::string place = place_of_output(job); !place.empty()) lines.push_back(std::move(place));
+  return lines;
 }
 
 // The end of the alert for a batch that is under way.
 std::string failed_items_of(const BatchStatus& batch) {
   const std::string text =
       std::to_string(batch.failed) + (batch.failed == 1 ? " item has" : " items have") + " failed";
-  return batch.failures.empty() ? text : text + ", the last " + failure_lines(batch, 1).front();
+  return batch.failures.empty() ? text : text + ", the last " + failure_line(batch.failures.front());
 }
 
 std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
@@ -166,6 +176,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
       last += (job.current ? "; the failed run wrote: " : ": ") + output.back();
     else if (job.batch && job.batch->runs_with_failure())
       last += (last.empty() ? "" : "; ") + failed_items_of(*job.batch);
+    if (const std::string place = place_of_output(job); !place.empty()) last += "; " + place;
     text += about(job.name, what, store, last) + "\n";
   }
   return text;
@@ -173,7 +184,9 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
 
 std::string last_run_line(const JobStatus& job) {
   const JobRun* const run = last_run_of(job);
-  return run == nullptr ? "" : "  last run " + describe_job_run(*run) + "\n";
+  if (run == nullptr) return {};
+  const std::string place = place_of_output(job);
+  return "  last run " + describe_job_run(*run) + (place.empty() ? "" : "; " + place) + "\n";
 }
 
 std::string describe_running(const JobRun& run, const std::string& lock) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
 
-#include "app/each/file_state.hpp"
+#include "app/each/list/file_state.hpp"
 #include "cli/completion.hpp"
 #include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "app/each/file_state.hpp"
-#include "app/each/schedule.hpp"
+#include "app/each/list/file_state.hpp"
+#include "app/each/list/schedule.hpp"
 #include "app/lookup/item_name.hpp"
 #include "app/requests.hpp"
 

@@ -2,7 +2,7 @@
 // The line in which `klock each` shows its progress, if standard error is a terminal and -q is not given.
 #pragma once
 
-#include "app/each/schedule.hpp"
+#include "app/each/list/schedule.hpp"
 #include "app/requests.hpp"
 #include "output/message.hpp"
 

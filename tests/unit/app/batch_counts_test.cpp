@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The counts and the time to go of several calls of one batch, in virtual time, beside the truth.
-#include "app/each/schedule.hpp"
+#include "app/each/list/schedule.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The schedules of several calls of one batch, in virtual time, around a store that is a round trip away.
-#include "app/each/schedule.hpp"
+#include "app/each/list/schedule.hpp"
 
 #include <gtest/gtest.h>
 

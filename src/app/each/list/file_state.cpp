@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/file_state.hpp"
+#include "app/each/list/file_state.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 // work. A Tally reads no clock and no store, and has no say in which items start.
 #pragma once
 
-#include "app/each/item_list.hpp"
+#include "app/each/list/item_list.hpp"
 #include "util/clock.hpp"
 
 #include <array>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/item_list.hpp"
+#include "app/each/list/item_list.hpp"
 
 #include "util/interrupt.hpp"
 

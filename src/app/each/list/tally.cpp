@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/tally.hpp"
+#include "app/each/list/tally.hpp"
 
 #include <algorithm>
 #include <optional>

@@ -3,7 +3,7 @@
 // performs each step, and reports the result.
 #pragma once
 
-#include "app/each/tally.hpp"
+#include "app/each/list/tally.hpp"
 #include "app/reports/pace.hpp"
 #include "util/backoff.hpp"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/schedule.hpp"
+#include "app/each/list/schedule.hpp"
 
 namespace klock {
 namespace {

@@ -89,14 +89,14 @@ TEST_F(SettingsTest, Defaults) {
   EXPECT_EQ(settings.url_text.value, "local:");
   EXPECT_EQ(settings.prefix.value, "klock:");
   EXPECT_EQ(settings.wait.value, std::nullopt);
-  EXPECT_EQ(settings.ttl.value, 15s);
+  EXPECT_EQ(settings.ttl.value, 2min);
   EXPECT_EQ(settings.kill_after.value, 5s);
   EXPECT_FALSE(settings.kill_after.given());
   EXPECT_EQ(settings.store_timeout.value, 5s);
   EXPECT_EQ(settings.conflict_exit_code.value, 75);
   EXPECT_EQ(settings.signal.value, "TERM");
   EXPECT_EQ(settings.on_lost.value, OnLost::stop);
-  EXPECT_EQ(settings.on_gone.value, OnGone::lost);
+  EXPECT_EQ(settings.on_gone.value, OnGone::reclaim);
   EXPECT_EQ(settings.max_hold.value, 0s);
   EXPECT_EQ(settings.min_hold.value, 0s);
   EXPECT_EQ(settings.verbosity.value, 0);
@@ -279,13 +279,13 @@ TEST_F(SettingsTest, KillAfter) {
   const Settings zero = load({{"kill-after", flag("0", "-k")}});
   EXPECT_EQ(zero.kill_after.value, 0s);
   EXPECT_TRUE(zero.kill_after.given());
-  EXPECT_EQ(load({{"kill-after", flag("5s", "-k")}}).kill_after.value, 5s) << "exactly a third";
-  EXPECT_TRUE(check_kill_after(load({{"kill-after", flag("5s", "-k")}})));
-  const Status status = check_kill_after(load({{"kill-after", flag("5001ms", "-k")}}));
+  EXPECT_EQ(load({{"kill-after", flag("40s", "-k")}}).kill_after.value, 40s) << "exactly a third";
+  EXPECT_TRUE(check_kill_after(load({{"kill-after", flag("40s", "-k")}})));
+  const Status status = check_kill_after(load({{"kill-after", flag("40001ms", "-k")}}));
   ASSERT_FALSE(status);
   EXPECT_EQ(status.error().kind, ErrorKind::usage);
   EXPECT_TRUE(mentions(status.error().what, "more than a third of the lease")) << status.error().what;
-  write_user_file("kill-after = '6s'\n");
+  write_user_file("kill-after = '6s'\nttl = '15s'\n");
   EXPECT_EQ(check_kill_after(load()).error().kind, ErrorKind::config);
   EXPECT_EQ(load({{"ttl", flag("18s", "--ttl")}}).kill_after.value, 6s);
   EXPECT_EQ(check_kill_after(load({{"ttl", flag("17s", "--ttl")}})).error().kind, ErrorKind::usage)
@@ -318,7 +318,7 @@ TEST_F(SettingsTest, ConfigFileThatWasNamed) {
   ::setenv("KLOCK_CONFIG", other.c_str(), 1);
   EXPECT_EQ(load().ttl.value, 30s);
   ::setenv("KLOCK_CONFIG", "/dev/null", 1);
-  EXPECT_EQ(load().ttl.value, 15s);
+  EXPECT_EQ(load().ttl.value, 2min);
   ::setenv("KLOCK_CONFIG", (home_ + "/missing").c_str(), 1);
   EXPECT_EQ(refused().kind, ErrorKind::config);
   EXPECT_EQ(refused({{"config", flag(home_ + "/missing", "--config")}}).kind, ErrorKind::usage);
@@ -330,7 +330,7 @@ TEST_F(SettingsTest, ReadsXdgConfigHome) {
   ::setenv("XDG_CONFIG_HOME", (home_ + "/xdg").c_str(), 1);
   EXPECT_EQ(load().ttl.value, 20s);
   ::setenv("XDG_CONFIG_HOME", "xdg", 1);
-  EXPECT_EQ(load().ttl.value, 15s) << "a relative path is ignored";
+  EXPECT_EQ(load().ttl.value, 2min) << "a relative path is ignored";
 }
 
 TEST_F(SettingsTest, AnUnusableDefaultFileIsNoMissingFile) {

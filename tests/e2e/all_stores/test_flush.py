@@ -1,0 +1,167 @@
+# SPDX-License-Identifier: MIT
+"""The files of the work reach the disk before its mark is set."""
+import os
+import pathlib
+import signal
+import subprocess
+
+import pytest
+from support import each, every_kind, shells
+from support.every_kind import on
+from support.mounts import after_mounts, need_mount_namespace
+from support.proc import SLOW, holds_for, wait_until
+from support.records import story
+from support.runner import SHORT_LEASE, SHORT_TTL
+
+sites, anywhere = every_kind.sites, every_kind.anywhere
+ONCE = ("--once", "k")
+everywhere = on("local", "redis", "postgres")
+# Without a flush, ext4 then writes nothing for ten minutes.
+MOUNT = "mount -o loop,commit=600 image disk"
+
+
+def with_disk(klock):
+    """Gives each program of `klock` a file system of its own at "disk", whose image is the file "image"."""
+    need_mount_namespace()
+    subprocess.run("mkdir disk after && truncate -s 16M image && /sbin/mkfs.ext4 -q image", shell=True, cwd=klock.directory, check=True)
+    klock.through = after_mounts(MOUNT)
+
+
+def is_marked(klock, name="n", key="k"):
+    return klock.run("once", "show", name, key).status == 0
+
+
+@pytest.fixture
+def odd(anywhere, preload):
+    """klock whose flush of the working directory waits; see support/odd_disk.c."""
+    anywhere.env.update(preload("e2e/support/odd_disk.c"), ODD_DISK=anywhere.directory)
+    return anywhere
+
+
+def await_flush(klock):
+    wait_until(lambda: os.path.exists(f"{klock.directory}/flushing"), timeout=20, what="the flush has begun")
+
+
+def fail_flush(klock):
+    pathlib.Path(klock.directory, "flushed").write_text("EIO")
+
+
+@everywhere
+@pytest.mark.parametrize("line, left", [
+    ("klock run --once k n -c 'echo whole >disk/f'", "whole\n"),
+    ("cd disk; klock run --once k n -c 'echo whole >f'; cd ..", "whole\n"),
+    ("echo f | klock each n -c 'echo whole >disk/$KLOCK_ITEM'", "whole\n"),
+    ("klock run --no-sync --once k n -c 'echo whole >disk/f'", ""),
+    ("echo 'sync = false' >t; echo f | klock each --config t n -c 'echo whole >disk/f'", ""),
+    ("klock run n -c 'echo whole >disk/f'", "")])
+def test_a_copy_of_the_disk_has_the_file_of_marked_work(anywhere, line, left):
+    with_disk(anywhere)
+    # In a mount namespace, the flushes of other tests do not find this disk.
+    done = shells.run(anywhere, f"set -e; {line}; cp image copy; mount -o loop copy after; cat after/f || true", timeout=40)
+    assert (done.status, done.out) == (0, left), done.err
+
+
+@everywhere
+def test_a_failed_flush_of_the_working_directory_gives_74_and_no_mark(odd):
+    fail_flush(odd)
+    done = odd.run("run", *ONCE, "n", "true")
+    assert done.status == 74 and f"cannot flush the file system of {odd.directory}" in done.err
+    assert not is_marked(odd) and odd.is_free("n") and story(odd) == ["failed", "failed"]
+
+
+@everywhere
+def test_a_failed_flush_fails_the_item_and_the_call_goes_on(odd):
+    fail_flush(odd)
+    call = each.run(odd, "ab", "echo")
+    assert (call.status, call.out, call.err.count("has failed: cannot flush")) == (123, "a\nb\n", 2)
+    assert each.states(odd, "ab") == ["pending"] * 2
+
+
+@on("local")
+@pytest.mark.parametrize("line, status", [
+    ("klock run --once k n true", 0),
+    ("klock run --once k --output disk/log n true", 74),
+    ("echo a | klock each --output disk/log n true", 123),
+    ("echo a | klock each --output-dir disk/logs n true", 123),
+    (": >disk/a; echo disk/a | klock each n rm", 123),
+    (": >disk/a; ln -s disk/a link; echo link | klock each n true", 123),
+    ("echo disk | klock each n true", 123)])
+def test_an_error_of_another_disk_counts_only_for_the_item_and_the_output(odd, line, status):
+    with_disk(odd)
+    fail_flush(odd)
+    done = shells.run(odd, line, env={"ODD_DISK": f"{odd.directory}/disk"}, timeout=40)
+    assert (done.status, os.path.exists(f"{odd.directory}/flushing")) == (status, True), done.err
+
+
+@pytest.mark.deep
+@on("local")
+def test_another_disk_that_is_stuck_is_named_after_30_seconds_and_the_mark_is_set(odd):
+    with_disk(odd)
+    done = odd.run("run", *ONCE, "n", "true", env={"ODD_DISK": f"{odd.directory}/disk"}, timeout=60)
+    odd.through = []
+    assert done.status == 0 and done.seconds >= 30 and f"{odd.directory}/disk is still not flushed" in done.err
+    assert is_marked(odd) and odd.is_free("n")
+    odd.let("flushed")
+
+
+@on("local")
+@pytest.mark.parametrize("line", ["klock run --once k n true", "echo dead/a | klock each n true", "echo $PWD/dead | klock each n true"])
+def test_a_dead_mount_blocks_nothing(anywhere, line):
+    """Nobody answers the requests of this file system."""
+    anywhere.through = after_mounts("mkdir dead && exec 7<>/dev/fuse && mount -i -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0 dead dead")
+    done = shells.run(anywhere, line, timeout=12)
+    assert (done.status, done.err) == (0, "")
+
+
+@pytest.mark.deep
+@on("redis", "postgres")
+def test_all_leases_are_renewed_and_no_mark_is_set_during_the_flush(odd):
+    run = odd.start("run", *ONCE, *SHORT_LEASE, "--also", "m", "--max-hold", f"{SLOW}s", "n", "true")
+    await_flush(odd)
+    assert holds_for(lambda: not odd.is_free("n") and not odd.is_free("m") and not is_marked(odd), 1.5 * SHORT_TTL)
+    odd.let("flushed")
+    assert (run.wait(), run.err, is_marked(odd)) == (0, "", True)
+
+
+@on("local", "redis", "postgres", "sentinel", "cluster")
+@pytest.mark.parametrize("how", ["--now", "--wait=0"])
+def test_a_forced_release_during_the_flush_withholds_no_mark(odd, how):
+    run = odd.start("run", *ONCE, "n", "true")
+    await_flush(odd)
+    odd.run("force-release", "--yes", how, "n")
+    odd.let("flushed")
+    assert (run.wait(), is_marked(odd), story(odd)[0]) == (0, True, "ok"), run.err
+
+
+@everywhere
+def test_a_signal_during_the_flush_withholds_no_mark(odd):
+    run = odd.start("run", *ONCE, "n", "true")
+    await_flush(odd)
+    run.send(signal.SIGTERM)
+    odd.let("flushed")
+    assert (run.wait(), run.err, is_marked(odd)) == (0, "", True)
+
+
+@pytest.mark.deep
+@on("redis", "postgres")
+def test_a_lease_that_ends_during_the_flush_withholds_no_mark(odd):
+    run = odd.start("run", *ONCE, *SHORT_LEASE, "n", "true")
+    await_flush(odd)
+    run.send(signal.SIGSTOP)
+    wait_until(lambda: odd.is_free("n"), timeout=10, what="the lease is over")
+    run.send(signal.SIGCONT)
+    odd.let("flushed")
+    assert (run.wait(), is_marked(odd), story(odd)[0]) == (0, True, "ok"), run.err
+
+
+@pytest.mark.deep
+@everywhere
+def test_a_call_that_is_forced_during_the_flush_of_an_item_still_marks_it(odd):
+    call = each.start(odd, "ab", "-k", "0.1", "echo")
+    await_flush(odd)
+    os.unlink(f"{odd.directory}/flushing")
+    odd.start("force-release", "--yes", "n")
+    await_flush(odd)  # The worker has been killed, and the call flushes again.
+    assert each.states(odd, "a") != ["done"]
+    odd.let("flushed")
+    assert (call.wait(), call.out, each.states(odd, "ab")) == (79, "a\n", ["done", "pending"])

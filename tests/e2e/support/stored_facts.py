@@ -40,6 +40,11 @@ def needs(klock, subcommand, option):
         raise Lacking
 
 
+def recording(klock):
+    """The option without which a later klock stores no output."""
+    return ["--record-output"] if "--record-output" in klock.run("run", "--help").out else []
+
+
 def shown(klock, *words):
     return json.loads(klock.run(*words, "--json").out)
 
@@ -62,6 +67,17 @@ class Mark:
             assert [do(klock, "run", "--once", key, "invoices", "echo", "ran").out for key in ("2027-01", "2027-02")] == ["", "ran\n"]
             do(klock, "once", "clear", "invoices", "2027-01")
             do(klock, "once", "show", "invoices", "2027-01", status=1)
+
+
+@fact
+class MarkWithFixedTime:
+    def make(store):
+        needs(store.klock, "run", "--no-sync")
+        do(store.klock, "run", "--once", "done", "--once-ttl", "2d", "feeds", "true")
+
+    def check(store, _):
+        assert do(store.klock, "run", "--once", "done", "feeds", "echo", "ran").out == ""
+        assert DAY_MS < shown(store.klock, "once", "show", "feeds", "done")["expires_in_ms"] <= 2 * DAY_MS
 
 
 @fact
@@ -136,10 +152,28 @@ class JobRecord:
 @fact
 class JobOutput:
     def make(store):
-        do(store.klock, "run", "--job", "backup", "--output", "log", "db", "-c", "echo 'disk 100% full'; echo caf\u00e9; exit 4", status=4)
+        do(store.klock, "run", "--job", "backup", "--output", "log", *recording(store.klock), "db",
+           "-c", "echo 'disk 100% full'; echo caf\u00e9; exit 4", status=4)
 
     def check(store, _):
         assert [part(run, "result", "output") for run in jobs(store.klock)["backup"]["runs"]] == [("exit 4", "disk 100% full\ncaf\u00e9")]
+
+
+@fact
+class PathsOfOutput:
+    def make(store):
+        needs(store.klock, "run", "--record-output")
+        work = ["-c", "echo one; echo two; exit 4"]
+        do(store.klock, "run", "--output", "caf\u00e9 100%.log", "dump", *work, status=4)
+        assert each.run(store.klock, "a", "--output-dir", "logs", *work, name="convert").status == 123
+        return PathsOfOutput.outputs(store.klock)
+
+    def outputs(klock):
+        return [[one["output"], one.get("output_file")] for one in (*jobs(klock)["dump"]["runs"], *klock.state("convert")["batch"]["failures"])]
+
+    def check(store, made):
+        assert PathsOfOutput.outputs(store.klock) == made
+        assert all(text == "one\ntwo" or path.endswith(name) for (text, path), name in zip(made, ["/caf\u00e9 100%.log", "/logs/a.log"]))
 
 
 @fact
@@ -185,7 +219,7 @@ class Report:
     def make(store):
         needs(store.klock, "each", "--output-dir")
         work = 'case $KLOCK_ITEM in 7) ;; *) echo "no such table"; exit 3; esac'
-        assert each.run(store.klock, ITEMS[:4], "--output-dir", "logs", "-c", work, name="export").status == 123
+        assert each.run(store.klock, ITEMS[:4], "--output-dir", "logs", *recording(store.klock), "-c", work, name="export").status == 123
 
     def check(store, _):
         report = store.klock.state("export")["batch"]

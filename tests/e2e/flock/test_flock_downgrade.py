@@ -107,8 +107,9 @@ def test_no_writer_gets_in_wherever_the_network_stalls(request, make_klock, kind
             assert (writer.wait(), shells.finish(script)) == (143, 0)
 
 
-def test_a_downgrade_without_the_store_keeps_the_exclusive_lock(on_redis, redis):
-    script = start_writer(on_redis, "klock flock --store-timeout 0.2 -s 9; klock_status=$?; flock -n -s f true; "
+@pytest.mark.parametrize("option", ["-n", "--if-unavailable fail"])
+def test_a_downgrade_without_the_store_keeps_the_exclusive_lock(on_redis, redis, option):
+    script = start_writer(on_redis, f"klock flock --store-timeout 0.2 {option} -s 9; klock_status=$?; flock -n -s f true; "
                                     "echo statuses $klock_status $?", "--ttl 10m")
     redis.freeze()
     try:

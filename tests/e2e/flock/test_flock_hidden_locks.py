@@ -108,7 +108,8 @@ def test_a_step_below_a_hidden_one_is_stopped_in_a_container(on_redis, tmp_path)
 @pytest.mark.usefixtures("hidden_cat")
 @pytest.mark.parametrize("then", ["until pgrep -P $$ -x cat; do sleep 0.01; done", ""], ids=["hidden by then", "about to be hidden"])
 def test_a_lost_lease_stops_the_hidden_process_that_the_command_has_left(on_redis, client, tmp_path, then):
-    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock --ttl {SLOW} f sh -c './cat <&7 & {then}' 7<&0")
+    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock --ttl {SLOW} --on-gone lost f "
+                                    f"sh -c './cat <&7 & {then}' 7<&0")
     cat = await_cat(on_redis)
     assert script.wait() == 0
     client.flushall()
@@ -222,10 +223,11 @@ def test_a_hidden_step_is_awaited_without_a_pidfd(on_redis, tmp_path, deny, leve
     assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(cat)
 
 
-def test_process_1_leaves_no_file_locked_without_a_keeper(on_redis):
+@pytest.mark.parametrize("option, file", [("-n", "free"), ("", "locked")])
+def test_process_1_is_refused_and_leaves_the_file_locked_only_if_it_would_wait(on_redis, option, file):
     need_mount_namespace()
-    done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} klock flock 9; echo $?; flock -n f echo free")
-    assert done.out.split() == ["64", "free"] and "process 1" in done.err
+    done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} klock flock {option} 9; echo $?; flock -n f echo free || echo locked")
+    assert done.out.split() == ["64", file] and "process 1" in done.err
 
 
 @pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
@@ -387,7 +389,8 @@ def test_a_keeper_that_can_see_nothing_says_so(invisible):
 
 
 def test_a_holder_that_becomes_invisible_is_stopped_when_its_lease_is_lost(invisible, client):
-    script = invisible(f"touch f; exec {OTHER_USER} sh -c 'exec 9<f; klock flock --ttl {2 * SLOW} 9; echo up; exec sleep 1000'")
+    script = invisible(f"touch f; exec {OTHER_USER} sh -c 'exec 9<f; klock flock --ttl {2 * SLOW} --on-gone lost 9; "
+                       "echo up; exec sleep 1000'")
     wait_until(lambda: "up" in script.out, what="held")
     assert client.delete("klock:flock:/run/lock/f") == 1
     script.wait()
@@ -470,7 +473,8 @@ def test_the_store_stays_held_when_the_work_takes_the_file_out_of_reach(on_redis
 
 @pytest.mark.parametrize("options, said", [("", "klock cannot stop it"), ("--on-lost warn", "the lease was lost")])
 def test_a_loss_is_told_though_no_holder_of_the_file_can_be_seen(service, on_redis, client, options, said):
-    script = script_up(service, f"( klock flock --ttl {2 * SLOW} {options} 9; {OTHER_USER} setsid -f sh -c 'echo up; exec cat' <&7 ) 9>f 7<&0; sleep 1000")
+    script = script_up(service, f"( klock flock --ttl {2 * SLOW} --on-gone lost {options} 9; "
+                                f"{OTHER_USER} setsid -f sh -c 'echo up; exec cat' <&7 ) 9>f 7<&0; sleep 1000")
     client.flushall()
     wait_until(lambda: said in script.err, what="the message")
     end_service(script, service)
@@ -499,7 +503,7 @@ def test_term_to_the_keeper_from_a_hidden_sender(on_redis, under_hidepid, sender
     if is_kept:
         assert holds_for(lambda: not on_redis.is_free("n"), 0.5)
     else:
-        wait_until(lambda: "goes on without the lock" in script.err and on_redis.is_free("n"), what="the script is told")
+        wait_until(lambda: "the keeper was sent TERM" in script.err and on_redis.is_free("n"), what="the script is stopped")
     on_redis.let("seen")
     shells.finish(script)
 

@@ -165,13 +165,14 @@ def test_a_killed_klock_keeps_the_file_until_the_command_is_dead(store, signal_l
 
 def test_the_server_is_down(on_redis, redis):
     redis.kill()
-    done = shells.run(on_redis, """klock flock -E 0 f echo no; echo $?; exec 9>f; klock flock 9; echo $?; flock -n f echo free
+    done = shells.run(on_redis, """klock flock -E 0 f echo no; echo $?; exec 9>f; klock flock -w 0.1 9; echo $?; flock -n f echo free
+        klock flock --if-unavailable fail 9; echo $?; flock -n f true || echo locked; flock -u 9
         klock flock --if-unavailable run 9 && ! flock -n f true""")
-    assert (done.status, done.out.split()) == (0, ["69", "69", "free"])
+    assert (done.status, done.out.split()) == (0, ["69", "69", "free", "69", "locked"])
 
 
 def test_a_loss_that_only_the_release_finds_is_told(on_redis, client):
-    script = script_up(on_redis, "exec 9>f; klock flock --ttl 2m 9; echo up; read -r line; klock flock -u 9")
+    script = script_up(on_redis, "exec 9>f; klock flock --ttl 2m --on-gone lost 9; echo up; read -r line; klock flock -u 9")
     assert client.delete(f"klock:{name_of(on_redis)}") == 1
     shells.finish(script)
     assert "lost" in script.err
@@ -286,7 +287,7 @@ def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
 
 def test_the_caller_of_fd_hears_of_a_loss_since_the_last_renewal(on_redis, redis):
     work = f"sleep 1000 & echo $!; redis-cli -p {redis.port} flushall >/dev/null"
-    script = shells.run(on_redis, f"exec 9>f; klock flock --ttl 1h --fd 9 sh -c '{work}'; echo $?; flock -n f echo free")
+    script = shells.run(on_redis, f"exec 9>f; klock flock --ttl 1h --on-gone lost --fd 9 sh -c '{work}'; echo $?; flock -n f echo free")
     child, *rest = script.out.split()
     assert rest == ["79", "free"] and "the lease was lost" in script.err and not alive(int(child))
 

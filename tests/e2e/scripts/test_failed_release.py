@@ -7,12 +7,12 @@ import pytest
 from support import shells
 from support.proc import SLOW, wait_until
 
-SCRIPT = """eval "$(klock acquire --ttl {ttl:g}s n)"; {before}
+SCRIPT = """eval "$(klock acquire --ttl {ttl:g}s {options} n)"; {before}
     echo up; read line; klock release --store-timeout {timeout} {name}; echo "release $?"; read line; {after}"""
 
 
-def start(klock, name="n", before="", after="echo over", ttl=SLOW, timeout="200ms"):
-    script = shells.start(klock, SCRIPT.format(name=name, before=before, after=after, ttl=ttl, timeout=timeout))
+def start(klock, name="n", before="", after="echo over", ttl=SLOW, timeout="200ms", options=""):
+    script = shells.start(klock, SCRIPT.format(name=name, before=before, after=after, ttl=ttl, timeout=timeout, options=options))
     wait_until(lambda: "up" in script.out, what="it holds the lock")
     return script
 
@@ -55,7 +55,7 @@ def test_the_release_can_be_repeated(on_redis, redis):
 
 @pytest.mark.parametrize("name", ["typo", "--prefix other: n", "--token " + "0" * 32 + " n"])
 def test_the_release_of_something_else_does_not_count(on_redis, client, name):
-    script = start(on_redis, name, ttl=2 * SLOW, timeout="5s")
+    script = start(on_redis, name, ttl=2 * SLOW, timeout="5s", options="--on-gone lost")
     release(script)
     client.flushall()
     assert (script.wait(), script.out) == (143, "up\nrelease 1\n")

@@ -63,7 +63,7 @@ def test_a_socket_that_the_shell_moves_during_the_search_gets_the_message(on_loc
 
 
 @pytest.mark.parametrize("step", ["head -n 1; true", "exec head -n 1"])
-@pytest.mark.parametrize("line", ['eval "$(klock acquire --ttl 2m n)"', "exec 9>n; klock flock --ttl 2m 9"])
+@pytest.mark.parametrize("line", ['eval "$(klock acquire --ttl 2m --on-gone lost n)"', "exec 9>n; klock flock --ttl 2m --on-gone lost 9"])
 def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_redis, client, line, step):
     script = shells.start(on_redis, f"({line}; echo up; {step}) 2>&1 | cat; echo closed")
     wait_until(lambda: "up" in script.out, what="held")
@@ -170,12 +170,12 @@ def test_the_last_message_arrives_although_its_thread_is_slow(on_local):
     wait_until(lambda: script.out, 20, "held")
     os.kill(shells.keeper(on_local), signal.SIGTERM)
     wait_until(lambda: not shells.keepers(on_local), 10, "the keeper has ended")
-    assert shells.finish(script) == 0 and "goes on without the lock" in script.err
+    assert shells.finish(script) == 128 + signal.SIGTERM and "the keeper was sent TERM" in script.err
 
 
 def test_a_loss_is_told_through_a_pipe_with_the_proc_of_another_pid_namespace(on_redis, client):
     need_mount_namespace()
-    job = f"klock flock --ttl {3 * SLOW} f setsid -f sleep 1000; echo up; read -r x"
+    job = f"klock flock --ttl {3 * SLOW} --on-gone lost f setsid -f sleep 1000; echo up; read -r x"
     script = script_up(on_redis, f"unshare --pid --fork sh -c '{job}' 2>&1 | cat")
     client.flushall()
     wait_until(lambda: "the lease was lost" in script.out, what="the message")

@@ -70,7 +70,8 @@ def test_a_step_that_ignores_term_is_killed_before_the_next_holder_starts(store,
 
 @pytest.mark.parametrize("how", ["removed", "deleted", "taken"])
 def test_a_lost_lease_stops_the_step(on_redis, client, how):
-    script = start(on_redis, write_step(on_redis, first="trap '' TERM"), f"--ttl {SLOW}", trap=True)
+    options = f"--ttl {SLOW}" + " --on-gone lost" * (how == "deleted")
+    script = start(on_redis, write_step(on_redis, first="trap '' TERM"), options, trap=True)
     step = pid_in(on_redis, "step.pid")
     {"removed": lambda: on_redis.run("force-release", "--yes", "--now", "n"), "deleted": lambda: client.delete("klock:n"),
      "taken": lambda: client.set("klock:n", "other")}[how]()

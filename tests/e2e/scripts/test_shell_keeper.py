@@ -88,11 +88,13 @@ def test_status_shows_the_shell(store):
     assert shells.finish(script) == 0
 
 
-def test_term_to_the_keeper_releases(store):
+def test_term_to_the_keeper_stops_the_script_and_then_releases(store):
     script = shells.hold(store, "n")
+    waiter = store.next_holder_sees(script.pid)
     os.kill(shells.keeper(store), signal.SIGTERM)
-    wait_until(lambda: store.is_free("n"), what="released")
-    assert shells.finish(script) == 0 and "goes on without the lock" in script.err
+    assert (waiter.wait(), waiter.out) == (0, "")
+    assert script.wait() == 128 + signal.SIGTERM and "over" not in script.out
+    wait_until(lambda: "the keeper was sent TERM" in script.err, what="the message")
 
 
 def test_a_script_keeps_its_lock_while_systemd_stops_it(store):
@@ -118,8 +120,9 @@ def test_ignored_term_of_the_shell_is_not_the_keepers(store):
     script = shells.start(store, "trap '' TERM; " + shells.HOLD.format(words="n"))
     wait_until(lambda: "up" in script.out, what="held")
     os.kill(shells.keeper(store), signal.SIGTERM)
+    wait_until(lambda: "the keeper was sent TERM" in script.err, what="the message")
+    assert not store.is_free("n") and shells.finish(script) == 0
     wait_until(lambda: store.is_free("n"), what="released")
-    assert shells.finish(script) == 0
 
 
 def lose(klock, request):
@@ -133,23 +136,23 @@ def lose(klock, request):
 
 
 def test_loss_signals_the_shell(store, request):
-    script = telling(store, f"--ttl {SHORT_TTL} n")
+    script = telling(store, f"--ttl {SHORT_TTL} --on-gone lost n")
     lose(store, request)
     assert script.wait() == 3 and "told" in script.out
     wait_until(lambda: not shells.keepers(store), what="the keeper ends")
 
 
 def test_loss_ends_a_shell_without_a_trap(store, request):
-    script = shells.hold(store, f"--ttl {SHORT_TTL} n")
+    script = shells.hold(store, f"--ttl {SHORT_TTL} --on-gone lost n")
     lose(store, request)
     assert script.wait() == 128 + signal.SIGTERM and "over" not in script.out
 
 
 def test_signal_and_on_lost(store, request):
-    script = telling(store, f"--ttl {SHORT_TTL} --signal USR1 n", trap="USR1")
+    script = telling(store, f"--ttl {SHORT_TTL} --on-gone lost --signal USR1 n", trap="USR1")
     lose(store, request)
     assert script.wait() == 3
-    script = shells.hold(store, f"--ttl {SHORT_TTL} --on-lost warn n")
+    script = shells.hold(store, f"--ttl {SHORT_TTL} --on-gone lost --on-lost warn n")
     lose(store, request)
     wait_until(lambda: not shells.keepers(store), what="the keeper ends")
     assert shells.finish(script) == 0 and "over" in script.out and "sent SIG" not in script.err

@@ -123,9 +123,9 @@ def test_hold_with_a_process_has_no_lease_on_the_local_store(on_local):
     wait_until(lambda: on_local.is_free("n"), what="released")
 
 
-def test_a_renewal_that_shortens_the_lease_by_default_says_so(store):
-    done = shells.run(store, 'eval "$(klock acquire --no-keeper --ttl 10m n)"; klock renew n; klock renew n; klock renew --ttl 5 n')
-    assert done.status == 0 and done.err.count("\n") == 1 and "the lease is now shorter" in done.err
+def test_a_renewal_without_the_option_ttl_does_not_shorten_the_lease(store):
+    done = shells.run(store, 'eval "$(klock acquire --no-keeper --ttl 10m n)"; klock renew n && klock renew n')
+    assert (done.status, done.err) == (0, "") and 500 < left(store) <= 600
 
 
 def test_a_waiter_that_has_no_watch_yet_hears_of_a_sooner_end(on_local):

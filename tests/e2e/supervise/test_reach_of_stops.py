@@ -189,7 +189,8 @@ def test_the_step_that_a_suspended_script_has_in_another_session_is_stopped(on_l
 
 @pytest.mark.deep
 def test_the_daemon_of_an_inner_tree_does_not_outlive_the_outer_lease(on_redis, client):
-    job = on_redis.start("run", "--ttl", f"{2 * SLOW}", "n", on_redis.path, "run", "--ttl", "1h", "-k", "10m", "--tree", "other",
+    job = on_redis.start("run", "--ttl", f"{2 * SLOW}", "--on-gone", "lost", "n",
+                         on_redis.path, "run", "--ttl", "1h", "-k", "10m", "--tree", "other",
                          "-c", f"exec 3>&1; trap '' TERM; {DETACHED}")
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
     client.delete("klock:n")

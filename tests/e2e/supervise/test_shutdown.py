@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from support import shells
-from support.proc import SLOW, alive, guard_of, holds_for, wait_until
+from support.proc import SLOW, alive, guard_of, holds_for, process, wait_until
 
 TIMEOUT = 0.5 * SLOW
 OPTIONS = f"--ttl 1h --store-timeout {TIMEOUT}"
@@ -62,13 +62,26 @@ def test_a_signalled_keeper_gives_up_its_release(on_redis, redis, lock, is_early
 
 
 @pytest.mark.deep
-def test_a_success_after_a_signal_still_waits_for_its_mark(on_redis, redis):
-    job = on_redis.hold("n", *OPTIONS.split(), "--once", "k", command="trap 'exit 0' TERM; read x", stdin=subprocess.PIPE)
+def test_a_run_that_is_signalled_after_its_success_still_waits_for_its_mark(on_redis, redis):
+    job = on_redis.hold("n", *OPTIONS.split(), "--once", "k", command="exec cat", stdin=subprocess.PIPE)
+    command = job.command
     redis.freeze()
+    job.popen.stdin.close()
+    wait_until(lambda: not process(command), what="klock has seen the command's end")
     job.send(signal.SIGTERM)
     assert holds_for(lambda: job.status is None, 3 * TIMEOUT)
     redis.thaw()
     assert job.wait() == 0 and on_redis.run("once", "show", "n", "k").status == 0
+
+
+@pytest.mark.deep
+def test_a_success_after_a_signal_does_not_wait_for_the_store_and_sets_no_mark(on_redis, redis):
+    job = on_redis.hold("n", *OPTIONS.split(), "--once", "k", command="trap 'exit 0' TERM; read x", stdin=subprocess.PIPE)
+    redis.freeze()
+    job.send(signal.SIGTERM)
+    assert job.wait() == 143 and "no mark is set" in job.err
+    redis.thaw()
+    assert on_redis.run("once", "show", "n", "k").status == 1
 
 
 @pytest.mark.every_case

@@ -100,7 +100,7 @@ def test_forced_release_stops_them_all(every_store, then):
 
 @pytest.mark.parametrize("then", ["exec sleep 1000", "exit 0"])
 def test_lost_lease_stops_them_all(on_redis, client, then):
-    holder, daemons = hold_with_daemons(on_redis, "--ttl", "3s", "-k", "0.2", traps=STUBBORN, then=then)
+    holder, daemons = hold_with_daemons(on_redis, "--ttl", "3s", "--on-gone", "lost", "-k", "0.2", traps=STUBBORN, then=then)
     client.delete("klock:n")
     assert holder.wait() == 79 and not any(map(alive, daemons))
 

@@ -39,7 +39,7 @@ def test_every_recipe_is_tested():
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
     kitchen = Kitchen(on_local, tmp_path / "kitchen")
-    kitchen.shell("klock acquire -w 1 --ttl 1 backup; klock check backup")
+    kitchen.shell("klock acquire -w 1 backup; klock check backup")
     assert kitchen.left_out("A script of several steps") == {("check", frozenset({"--left"})), ("release", frozenset())}
 
 
@@ -47,7 +47,7 @@ def test_settings(make_klock, redis, tmp_path):
     (settings,) = blocks("DESCRIPTION")
     (tmp_path / "klock.toml").write_text(settings.replace("redis://redis.example.com", redis.url))
     report = make_klock().run("doctor", "--config", str(tmp_path / "klock.toml")).out
-    assert "survives 100s" in report and "survives 100 seconds" in sections()["DESCRIPTION"]
+    assert "Redis" in report and "survives 100s" in report
 
 
 def test_cache(kitchen, tmp_path):
@@ -110,7 +110,7 @@ def test_a_payer_without_a_store_or_without_its_mark_does_not_act(make_klock, on
     # The limit is too small for a mark, and for the logs of this test too.
     kitchen.program("klock", f'exec prlimit --fsize=20 {kitchen.klock.path} "$@"')
     kitchen.program("charge", "exit 42")
-    assert kitchen.run("pay", "1", KLOCK_URL=f"local:{tmp_path}/locks").status == 1
+    assert kitchen.run("pay", "1", KLOCK_URL=f"local:{tmp_path}/locks").status == 74
 
 
 def test_document(redis_kitchen, redis, client):

@@ -360,46 +360,50 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
 
 def test_a_dangling_link_for_all_configuration_is_named(host):
     shell(host.root, "mkdir home; ln -s nowhere home/.config")
-    run = host.root.start_program("env", "-u", "XDG_CONFIG_HOME", "HOME=/var/lib/work/home", "KLOCK_URL=", "klock", "run", "n", "true")
+    run = host.root.start_program("env", "-u", "XDG_CONFIG_HOME", "HOME=/var/lib/work/home", "klock", "run", "n", "true")
     assert run.wait() == 0 and "leads nowhere, so the store is this host" in run.err
 
 
 @pytest.mark.parametrize("user, uid", [("nobody", 65534), ("root", 0)])
 def test_a_home_that_a_sandbox_has_closed_is_named(host, user, uid):
     shell(host.root, f"echo '{user}:x:{uid}:{uid}::/var/lib/work/home:/bin/sh' >passwd; mount --bind passwd /etc/passwd; mkdir -m 0 home")
-    cases = [("HOME=/var/lib/work/home", "", True), ("HOME=/var/lib/work/home", "local:", False), ("-uHOME", "", True), ("-uHOME", "local:", False)]
-    for home, url, is_told in cases:
-        run = getattr(host, user).start_program("env", "-uXDG_CONFIG_HOME", home, f"KLOCK_URL={url}", "klock", "run", "n", "true")
-        assert (run.wait(), "may not look for /var/lib/work/home/.config" in run.err, bool(run.err)) == (0, is_told, is_told)
+    for home in "HOME=/var/lib/work/home", "-uHOME":
+        for url, is_told in ([], True), (["KLOCK_URL=local:"], False):
+            run = getattr(host, user).start_program("env", "-uXDG_CONFIG_HOME", home, *url, "klock", "run", "n", "true")
+            assert (run.wait(), "may not look for /var/lib/work/home/.config" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 
-@pytest.mark.parametrize("mount, hidden", [("-o ro none /home", "/home/job/.config"), ("-o ro,mode=0 none /etc/klock", "/etc/klock"),
-                                           ("none /home", None)])
-def test_a_directory_that_a_sandbox_has_covered_is_named(host, mount, hidden):
+@pytest.mark.parametrize("mount, hidden, status", [
+    ("-o ro none /home", "/home/job/.config", 0), ("-o ro,mode=0 none /etc/klock", "/etc/klock", 78), ("none /home", None, 0)])
+def test_a_covered_home_gets_a_warning_and_a_covered_etc_klock_is_refused(host, mount, hidden, status):
     shell(host.root, "mkdir upper scratch; mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=scratch none /etc; mkdir -p /etc/klock; "
                      f"echo 'root:x:0:0::/home/job:/bin/sh' >/etc/passwd; mount -t tmpfs {mount}")
-    run = host.root.start_program("env", "-uXDG_CONFIG_HOME", "HOME=/home/job", "KLOCK_URL=", "klock", "run", "n", "true")
-    assert (run.wait(), f"may not look for {hidden}" in run.err, bool(run.err)) == (0, bool(hidden), bool(hidden))
+    run = host.root.start_program("env", "-uXDG_CONFIG_HOME", "HOME=/home/job", "klock", "run", "n", "true")
+    assert (run.wait(), f"may not look for {hidden}" in run.err, bool(run.err)) == (status, bool(hidden), bool(hidden))
 
 
-def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
+def test_a_url_that_is_skipped_for_want_of_home_is_refused(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]
     shell(host.root, "mkdir -m 700 root")
     with_roots_home = ["env", "HOME=/var/lib/work/root", "klock", "run", "n", "true"]
     elsewhere = [["env", setting, "klock", "run", "n", "true"] for setting in ("HOME=/", "XDG_CONFIG_HOME=/nonexistent")]
-    for words in without_home, with_roots_home, *elsewhere:
-        quiet = host.nobody.start_program(*words)
-        assert (quiet.wait(), quiet.err) == (0, "")
-    shell(host.root, "mkdir -p .config/klock; touch .config/klock/klock.toml")
+    for without_url in ":", "mkdir -p .config/klock; touch .config/klock/klock.toml":
+        shell(host.root, without_url)
+        for words in without_home, with_roots_home, *elsewhere:
+            quiet = host.nobody.start_program(*words)
+            assert (quiet.wait(), quiet.err) == (0, "")
+    shell(host.root, """echo "url = 'local:/x'" >.config/klock/klock.toml""")
     for words in without_home, with_roots_home, *elsewhere:
         told = host.nobody.start_program(*words)
-        assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err
+        assert told.wait() == 78 and "/var/lib/work/.config/klock/klock.toml sets the url, but is not read" in told.err
     shell(host.root, """mkdir -p etc/klock; cp passwd etc; echo "url = 'local:'" >etc/klock/klock.toml; mount --bind etc /etc""")
-    for text, is_told in ("ttl = 60", False), ("url = 'local:'", False), ("url = 'local:/x'", True), ("prefix = 'a:'", True):
+    # The URL in /etc is set, so another one in the skipped file is only worth a warning.
+    for text, status, is_told in [("ttl = 60", 0, False), ("url = 'local:'", 0, False), ("url = 'local:/x'", 0, True),
+                                  ("prefix = 'a:'", 78, True)]:
         shell(host.root, f'echo "{text}" >.config/klock/klock.toml')
         told = host.nobody.start_program(*without_home)
-        assert (told.wait(), "is not read" in told.err) == (0, is_told)
+        assert (told.wait(), "is not read" in told.err) == (status, is_told)
 
 
 @pytest.mark.parametrize("user", ["root", "nobody"])

@@ -14,6 +14,8 @@ from support.proc import SLOW, alive, wait_until
 from support.runner import NOBODY, give_away, lock_files
 from support.sizes import sizes
 
+NO_RECLAIM = ("--on-gone", "lost")
+
 
 def one_line(done, status):
     assert done.status in status, (done.status, done.err)
@@ -159,7 +161,7 @@ def test_damaged_details_never_weaken_exclusion(on_local, local_directory, damag
 
 
 def test_removed_lock_file_is_noticed_and_counts_as_lost(on_local, local_directory):
-    holder = on_local.hold("n")
+    holder = on_local.hold("n", *NO_RECLAIM)
     command = holder.command
     for path in [local_directory / name for name in lock_files(local_directory)]:
         path.unlink()
@@ -167,7 +169,7 @@ def test_removed_lock_file_is_noticed_and_counts_as_lost(on_local, local_directo
 
 
 def test_waiters_go_over_when_the_lock_file_is_removed(on_local, local_directory, sections):
-    holder = on_local.hold("n")
+    holder = on_local.hold("n", *NO_RECLAIM)
     waiters = on_local.queue("n", 3, *sections.command("{}", 5))
     for path in [local_directory / name for name in lock_files(local_directory)]:
         path.unlink()
@@ -249,7 +251,7 @@ def test_a_holder_notices_that_its_directory_has_moved(make_klock, tmp_path, cha
     for version in "v1", "v2":
         (tmp_path / version / "locks").mkdir(parents=True)
     (tmp_path / "current").symlink_to("v1")
-    holder = make_klock(f"local:{tmp_path}/{'current' if 'current' in change else 'v1'}/locks").hold("n")
+    holder = make_klock(f"local:{tmp_path}/{'current' if 'current' in change else 'v1'}/locks").hold("n", *NO_RECLAIM)
     wait_until(lambda: subprocess.run(f"grep -qs ^inotify /proc/{holder.pid}/fdinfo/*", shell=True).returncode == 0, what="it watches")
     subprocess.run(change, shell=True, cwd=tmp_path, check=True)
     assert holder.wait() == 79 and "lost" in holder.err
@@ -262,7 +264,7 @@ def test_a_script_is_stopped_if_its_directory_changes_behind_a_link(make_klock, 
     (tmp_path / "current").symlink_to("v1")
     (tmp_path / "app").symlink_to("current")
     klock = make_klock(f"local:{tmp_path}/app/locks")
-    script = shells.hold(klock, "n")
+    script = shells.hold(klock, "--on-gone lost n")
     watches = f"grep -qs ^inotify /proc/{shells.keeper(klock)}/fdinfo/*"
     wait_until(lambda: subprocess.run(watches, shell=True).returncode == 0, what="the keeper watches")
     subprocess.run(change, shell=True, cwd=tmp_path, check=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Log, statistics, marks, outcome and audit file: without room the command runs, and no damage stays."""
+"""Log, statistics, marks, outcome and audit file: without room a command that needs no mark runs, and no damage stays."""
 import json
 import re
 
@@ -17,7 +17,7 @@ SHORTAGES = {
 
 @pytest.mark.parametrize("used", [False, True], ids=["new", "used"])
 @pytest.mark.parametrize("shortage", SHORTAGES)
-def test_the_command_runs_and_all_is_well_afterwards(host, shortage, used):
+def test_only_once_fails_and_all_is_well_afterwards(host, shortage, used):
     def shell(script, user=host.nobody):
         done = user.start_program("sh", "-c", script, env={"XDG_STATE_HOME": "/var/lib/work/disk"})
         assert done.wait() == 0, done.err
@@ -28,7 +28,10 @@ def test_the_command_runs_and_all_is_well_afterwards(host, shortage, used):
     if used:
         shell(f"{RUN} --once before n true")
         (disk / "audit").write_text(json.dumps("x" * 4080) + "\n")  # the next line fits only in part
-    assert "ran" in shell(f"{SHORTAGES[shortage]} {RUN} --once k n echo ran 2>&1 | cat").splitlines()
+    # klock's trial mark has one byte, so a size limit shows only after the work.
+    for options, lines in ("", ["ran", "0"]), ("--once k", ["ran", "74"] if shortage == "size limit" else ["71"]):
+        out = shell(f"{{ {SHORTAGES[shortage]} {RUN} {options} n echo ran; echo $?; }} 2>&1 | grep -Ex 'ran|[0-9]+'")
+        assert out.splitlines() == lines
     shell(f"rm -f disk/ballast*; {RUN} --once k after true")
     for name in ("audit", "klock/events.log"):
         events = [json.loads(line) for line in (disk / name).read_text().splitlines()]

@@ -75,13 +75,15 @@ def test_celerys_ssl_cert_reqs(says, make_redis, authority):
 
 
 @pytest.mark.parametrize("source", ["PGPASSWORD", "HOME"])
-def test_a_login_that_is_weaker_than_pgsslmode(says, server, tmp_path, source):
+def test_a_login_that_would_be_weaker_than_pgsslmode_is_refused(says, server, tmp_path, source):
     pathlib.Path(tmp_path, ".pgpass").write_text("*:*:*:*:pw\n")
     pathlib.Path(tmp_path, ".pgpass").chmod(0o600)
     password = {source: "pw" if source == "PGPASSWORD" else str(tmp_path)}
-    for user, mode, lack in ("plain", "require", "TLS"), ("app", "verify-full", "that check"):
+    for user, mode, cause in [("plain", "require", "pg_hba.conf"), ("app", "verify-full", "no authority that we trust"),
+                              ("app:pw", "verify-full", "no authority that we trust")]:
+        assert says(server.url_of(user), **password) == FINE
         status, message = says(server.url_of(user), PGSSLMODE=mode, **password)
-        assert (status, message.count("\n")) == (0, 1) and f"PGSSLMODE={mode}, and has logged in without {lack}" in message
+        assert (status, message.count("\n")) == (77, 1) and cause in message
     assert says(server.url, PGSSLMODE="require", **password) == FINE
-    for url in server.url_of("app:pw"), server.url_of(sslmode="require"), server.socket_url:
+    for url in server.url_of(sslmode="require"), server.socket_url:
         assert says(url, PGSSLMODE="verify-full", **password) == FINE

@@ -239,7 +239,7 @@ def test_a_lease_is_not_born_expired(on_postgres, postgres):
 
 @pytest.mark.parametrize("deletion", ["DELETE FROM klock.entries", "DROP SCHEMA klock CASCADE"])
 def test_a_deleted_hold_is_lost(on_postgres, postgres, deletion):
-    holder = on_postgres.hold("n", *SHORT_LEASE)
+    holder = on_postgres.hold("n", *SHORT_LEASE, "--on-gone", "lost")
     postgres.wipe(deletion)
     assert holder.wait() == 79 and "gone" in holder.err
     assert events(on_postgres).count("lost") == 1

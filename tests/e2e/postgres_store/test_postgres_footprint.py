@@ -10,10 +10,10 @@ from support.runner import let_go
 DAY_US = 86_400_000_000
 
 
-def listening_holder(klock, server, name="n"):
+def listening_holder(klock, server, name="n", options=()):
     """The holder's first renewal comes after 10 s, so before that only a notification reaches it."""
     before = server.log().count("pg_stat_get_activity")
-    holder = klock.hold(name, "--ttl", "10m")
+    holder = klock.hold(name, "--ttl", "10m", *options)
     wait_until(lambda: server.log().count("pg_stat_get_activity") > before, what="the holder has made its last look")
     return holder
 
@@ -47,7 +47,7 @@ def test_a_holder_is_notified_on_either_channel(make_postgres, make_klock, chann
     if "without" in channel:
         server.psql("REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC")
     klock = make_klock(server.url)
-    holder = listening_holder(klock, server)
+    holder = listening_holder(klock, server, options=("--on-gone", "lost"))
     if channel == "own":  # klock would notify the common channel too
         server.psql("WITH gone AS (DELETE FROM klock.entries RETURNING id) SELECT pg_notify('klock_' || id, id) FROM gone")
     else:

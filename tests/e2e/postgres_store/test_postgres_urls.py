@@ -30,7 +30,7 @@ def test_the_variables_of_the_job_reach_the_job_and_not_klock(server, make_klock
     variables = {"PGHOST": "/nowhere", "PGHOSTADDR": "127.0.0.2", "PGPORT": "1", "PGDATABASE": "other", "PGUSER": "other",
                  "PGOPTIONS": "-c default_transaction_read_only=on", "PGSSLMODE": "require", "PGCHANNELBINDING": "require",
                  "PGTARGETSESSIONATTRS": "standby", "PGSERVICE": "missing", "PGTZ": "Nowhere/Land", "PGCLIENTENCODING": "none"}
-    done = make_klock(server.url_of(database="")).run("run", "variables", "env", env=variables)
+    done = make_klock(server.url_of(database="", sslmode="prefer")).run("run", "variables", "env", env=variables)
     assert (done.status, done.err) == (0, "")
     assert {f"{name}={value}" for name, value in variables.items()} <= set(done.out.splitlines())
 

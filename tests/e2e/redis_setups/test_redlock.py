@@ -194,7 +194,7 @@ def test_a_restarted_server_gets_the_hold_again(store, site):
 
 
 def test_a_majority_that_restarts_empty_has_lost_it(store, site):
-    holder = store.hold("n", "--ttl", "6s")
+    holder = store.hold("n", "--ttl", "6s", "--on-gone", "lost")
     for server in site.servers[:3]:
         server.kill()
     for server in site.servers[:3]:

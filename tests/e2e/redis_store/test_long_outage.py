@@ -1,13 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""With the README's settings, work survives 90 seconds without the server, whenever the outage begins."""
-import pathlib
-import re
+"""With the default settings, work survives 90 seconds without the server, whenever the outage begins."""
 import time
 
 from support import shells
 from support.proc import holds_for, wait_until
-
-README = pathlib.Path(__file__).parents[3] / "README.md"
 
 STEP = "echo up; until test -e go; do sleep 1; done"
 WORK = {"run": f"klock run n -c '{STEP}'", "acquire": f'lock=$(klock acquire s) && eval "$lock" || exit; {STEP}',
@@ -34,14 +30,11 @@ def is_about_to_renew(client):
     return 0 < client.pttl("klock:n") < 111_000
 
 
-def test_the_readme_s_settings_outlast_a_restart_a_crash_and_a_silence(make_klock, make_redis, tmp_path):
-    settings = [line for line in re.findall(r'(?m)^[a-z-]+ = ".*', README.read_text()) if not line.startswith("url")]
-    (tmp_path / "klock.toml").write_text("\n".join(settings) + "\n")
+def test_the_defaults_outlast_a_restart_a_crash_and_a_silence(make_klock, make_redis):
     sites = []
     for outage in restart, crash, freeze:
         server = make_redis()
         klock = make_klock(server.url)
-        klock.env["KLOCK_CONFIG"] = str(tmp_path / "klock.toml")
         assert klock.run("run", "n", "true").status == 0 and server.client().save()
         sites.append((outage, server, klock, [shells.start(klock, text) for text in WORK.values()]))
     jobs = [job for *_, of_site in sites for job in of_site]

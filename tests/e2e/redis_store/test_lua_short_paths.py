@@ -123,7 +123,7 @@ def test_runs_store_the_same_values_on_both_paths(compare_paths):
     with compare_paths(short_calls=6) as klock:
         assert klock.run("run", "--ttl", "77s", "--expect", "1h", "n", "true").status == 0
         assert klock.run("run", "-n", "-m", "why", "n", "false").status == 1
-        assert klock.run("run", "--on-gone", "reclaim", "n", "true").status == 0
+        assert klock.run("run", "--on-gone", "lost", "n", "true").status == 0
 
 
 def test_a_script_s_hold_and_a_detached_hold_store_the_same_values_on_both_paths(compare_paths):

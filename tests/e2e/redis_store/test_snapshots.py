@@ -153,7 +153,7 @@ def test_a_later_holder_of_the_only_slot_ends_the_hold(site):
 @WAYS
 def test_a_finished_job_is_not_named_as_the_holder(site):
     earlier = site.save_during_an_earlier_hold()
-    holder = job(site.klock, *SHORT)
+    holder = job(site.klock, "--on-gone", "lost", *SHORT)
     holder.send(signal.SIGSTOP)  # so that it sees no server before all are back
     site.crash()
     holder.send(signal.SIGCONT)

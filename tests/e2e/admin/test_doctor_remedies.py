@@ -168,7 +168,9 @@ def test_a_cache_keeps_evicting_and_the_locks_move(configured, make_klock):
         cache.client().set(f"app:{number}", "x" * 50_000)
     klock = make_klock(cache.url)
     cache.client().config_set("maxmemory", "30mb")  # the cache has evicted keys, but must keep the mark
+    klock.env["KLOCK_ALLOW_EVICTION"] = "true"
     assert once(klock)
+    del klock.env["KLOCK_ALLOW_EVICTION"]
     remedy = examine(klock)["eviction"]["remedy"]
     assert "CONFIG SET" not in remedy and "klock-doctor(1)" in remedy
     run_from_manual("move", cache.port, **{"OLD": "127.0.0.1", "NEW 6379": f"127.0.0.1 {own.port}"})

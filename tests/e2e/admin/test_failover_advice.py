@@ -12,7 +12,7 @@ from support.sentinels import NAME, Sentinels
 
 pytestmark = pytest.mark.deep
 
-LONG_LEASE = 'ttl = "2m"\non-gone = "reclaim"\n'
+BRIEF_LEASE = 'ttl = "15s"\n'  # too short for a failover with the servers' defaults
 UNTIL_GO = "until [ -e go ]; do sleep 0.1; done"
 
 
@@ -59,31 +59,32 @@ def test_the_outage_follows_the_settings(on_redis, on_local):
     def outage(*words):
         return examine(on_redis, *words)["outage"]["what"]
 
-    assert outage() == "a running job survives 3s without the store (ttl 15s, kill-after 5s)"
-    assert "survives 0s " in outage("--ttl", "200ms")
-    configure(on_redis, LONG_LEASE)
     assert "survives 100s " in outage() and outage() in on_redis.run("doctor").out
     assert "survives 75s " in outage("--kill-after", "30s")
+    assert "survives 0s " in outage("--ttl", "200ms")
+    configure(on_redis, BRIEF_LEASE)
+    assert outage() == "a running job survives 3s without the store (ttl 15s, kill-after 5s)"
     assert "failover" not in examine(on_redis) and "outage" not in examine(on_local)
 
 
 def test_a_redlock_has_one_outage(make_klock, make_redis):
     klock = make_klock("redlock://" + ",".join(f"127.0.0.1:{make_redis().port}" for _ in range(3)))
-    assert klock.run("doctor").out.count("a running job survives 3s ") == 1
+    assert klock.run("doctor").out.count("a running job survives 100s ") == 1
 
 
 def test_the_slowest_sentinel_counts(sentinels, make_klock):
     klock = make_klock(sentinels.url)
+    path = configure(klock, BRIEF_LEASE)
     finding = failover(klock)
-    assert "35s (down-after-milliseconds 30000" in finding["what"] and finding["remedy"] == 'write ttl = "1m" into klock.toml'
+    assert "35s (down-after-milliseconds 30000" in finding["what"] and finding["remedy"] == f'write ttl = "1m" into {path}:1'
+    path.unlink()
     assert failover(klock, "--ttl", "20s")["remedy"].endswith("leave out --ttl")
-    path = configure(klock, LONG_LEASE)
     assert failover(klock)["severity"] == "ok"
     sentinels.sentinels[1].client().sentinel_set(NAME, "down-after-milliseconds", 100_000)
-    assert failover(klock)["remedy"] == f'write ttl = "150s" into {path}:1'
+    assert failover(klock)["remedy"] == 'write ttl = "150s" into klock.toml'
 
 
-@pytest.mark.parametrize("text, words", [('ttl = "1s"', ()), ("", ("--kill-after", "2m"))])
+@pytest.mark.parametrize("text, words", [('ttl = "1s"', ()), (BRIEF_LEASE, ("--kill-after", "2m"))], ids=["default", "given"])
 def test_the_advised_lease_has_room_for_kill_after(sentinels, make_klock, text, words):
     klock = make_klock(sentinels.url)
     sentinels.configure("down-after-milliseconds", 40_000)
@@ -94,6 +95,7 @@ def test_the_advised_lease_has_room_for_kill_after(sentinels, make_klock, text, 
 
 def test_sentinels_that_keep_their_timeout_to_themselves(sentinels, make_klock):
     klock = make_klock(sentinels.url)
+    configure(klock, BRIEF_LEASE)
     (secret := pathlib.Path(klock.directory, "secret")).write_text("pw")
     secret.chmod(0o600)
     klock.env["KLOCK_SENTINEL_PASSWORD_FILE"] = str(secret)
@@ -111,8 +113,9 @@ def test_sentinels_that_keep_their_timeout_to_themselves(sentinels, make_klock):
 
 def test_the_slowest_master_of_a_cluster_counts(cluster, make_klock):
     klock = make_klock(cluster.url)
+    path = configure(klock, BRIEF_LEASE)
     assert "28s (cluster-node-timeout 15000" in failover(klock)["what"] and failover(klock)["severity"] == "warning"
-    configure(klock, LONG_LEASE)
+    path.unlink()
     assert failover(klock)["severity"] == "ok"
     cluster.client(cluster.servers[1]).config_set("cluster-node-timeout", 100_000)
     assert failover(klock)["severity"] == "warning"
@@ -143,12 +146,11 @@ def run_through(klock, replicate, fail, find_successor):
 
 def set_up(klock, lease):
     if lease == "advised":
+        configure(klock, BRIEF_LEASE)
         follow_advice(klock)
-    else:
-        configure(klock, LONG_LEASE)
 
 
-FAILOVERS = [("kill", "advised"), ("freeze", "advised"), ("freeze", "long")]
+FAILOVERS = [("kill", "advised"), ("freeze", "advised"), ("freeze", "default")]
 
 
 @pytest.mark.parametrize("how, lease", FAILOVERS)
@@ -171,7 +173,6 @@ def test_jobs_survive_a_restart_of_the_master(kind, request):
     site = request.getfixturevalue(kind)
     klock = request.getfixturevalue("make_klock")(site.url)
     master = site.master() if kind == "sentinels" else site.master_of("{n}")
-    configure(klock, LONG_LEASE)
 
     def restart():
         master.kill()

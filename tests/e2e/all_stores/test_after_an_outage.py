@@ -83,14 +83,14 @@ def test_a_server_that_returns_empty_gets_the_mark(on_redis, redis):
 
 
 @deep
-@pytest.mark.parametrize("end", ["signal", "wait"])
-def test_the_tries_end(on_redis, redis, end):
-    job = start_job(on_redis, "-w", f"{3 * SLOW}s" if end == "wait" else "1h")
+@pytest.mark.parametrize("wait", ["1h", "1s"])
+def test_the_tries_outlast_the_lease_and_a_short_wait_and_a_signal_ends_them_with_74(on_redis, redis, wait):
+    job = start_job(on_redis, "-w", wait)
     redis.kill()
     outlast_the_lease(on_redis, job)
-    if end == "signal":
-        job.send(signal.SIGTERM)
-    assert job.wait() == 0 and "may be missing" in job.err
+    assert holds_for(lambda: job.status is None, 3 * SLOW)
+    job.send(signal.SIGTERM)
+    assert job.wait() == 74 and "may be missing" in job.err
 
 
 @deep

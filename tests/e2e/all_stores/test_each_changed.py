@@ -141,12 +141,12 @@ def test_under_the_lock_the_file_is_examined_twice_past_the_cache(on_local, tmp_
     assert (tmp_path / "trace").read_text().count('"a", AT_STATX_FORCE_SYNC') == 2
 
 
-def start_stalled(klock, stalled, seconds):
+def start_stalled(klock, stalled, seconds, *options):
     """Starts a call whose first or second look at the file takes that long, and returns when that look has begun."""
     trace = send(klock, "trace")
     send(klock, "a")
     klock.through = ["strace", "-f", "-o", trace, "-e", "trace=statx", "-e", f"inject=statx:delay_exit={seconds}s:when={stalled}"]
-    call = each.start(klock, "a", "--changed", *SHORT_LEASE, "--store-timeout", "1", "echo", env={"ASAN_OPTIONS": "detect_leaks=0"})
+    call = each.start(klock, "a", "--changed", *SHORT_LEASE, *options, "--store-timeout", "1", "echo", env={"ASAN_OPTIONS": "detect_leaks=0"})
     klock.through = []
     wait_until(lambda: "DELAYED" in trace.read_text(), timeout=20, what="the file system stalls")
     return call
@@ -163,7 +163,7 @@ def test_while_the_file_system_stalls_the_lease_is_renewed_and_the_item_gets_its
 @pytest.mark.deep
 @pytest.mark.parametrize("stalled, output", [(1, ""), (2, "a\n")], ids=["before", "after"])
 def test_if_the_hold_is_lost_while_the_file_system_stalls_no_command_starts_and_no_mark_is_set(on_redis, client, stalled, output):
-    call = start_stalled(on_redis, stalled, SHORT_TTL)
+    call = start_stalled(on_redis, stalled, SHORT_TTL, "--on-gone", "lost")
     assert client.delete("klock:n:a") == 1
     assert (call.wait(30), call.out) == (123, output) and "the lease was lost" in call.err
     assert states(on_redis, "a", "--changed") == ["pending"]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`klock each --output-dir`: a file for each item, and the last line of a failed item in the store."""
+"""`klock each --output-dir`: a file for each item, and the last lines of a failed item in the store."""
 import contextlib
 import os
 import pathlib
@@ -25,28 +25,31 @@ def outputs(klock):
 
 
 @three_kinds
-def test_each_item_gets_a_file_and_a_failure_names_it_and_shows_its_last_line(anywhere):
-    work = ["-P2", "--output-dir", "new/logs/", "-c", 'echo "$KLOCK_ITEM"; test "$KLOCK_ITEM" = a || { echo no such customer >&2; exit 3; }']
+def test_each_item_gets_a_file_and_a_failure_names_it_and_shows_its_last_lines(anywhere):
+    work = ["-P2", "--record-output", "--output-dir", "new/logs/",
+            "-c", 'echo "$KLOCK_ITEM"; test "$KLOCK_ITEM" = a || { echo no such customer >&2; exit 3; }']
     done = each.run(anywhere, ["a", "in/b c.csv"], *work)
     assert (done.status, done.out, done.err.count("\n")) == (123, "", 1) and " new/logs/in%2Fb%20c.csv.log\n" in done.err.replace("'", "")
     assert files(anywhere, "new/logs") == {"a.log": b"a\n", "in%2Fb%20c.csv.log": b"in/b c.csv\nno such customer\n"}
-    assert outputs(anywhere) == {"in/b c.csv": "no such customer"}
-    assert below_row(anywhere)[0].endswith("in/b c.csv: exit 3: no such customer") and below_row(anywhere)[0] in anywhere.run("status", "n").out
+    assert outputs(anywhere) == {"in/b c.csv": "in/b c.csv\nno such customer"}
+    shown = below_row(anywhere)[:3]
+    assert shown[0].endswith("in/b c.csv: exit 3") and shown[1:] == ["in/b c.csv", "no such customer"]
+    assert "\n".join(shown) in "\n".join(map(str.strip, anywhere.run("status", "n").out.splitlines()))
 
 
 def test_a_further_attempt_appends_and_never_gets_the_line_of_an_earlier_attempt(on_local):
-    assert each.run(on_local, "a", "--output-dir", "logs", "-c", "echo first; exit 1").status == 123
-    assert each.run(on_local, "a", "--output-dir", "logs", "false").status == 123 and outputs(on_local) == {"a": None}
+    assert each.run(on_local, "a", "--record-output", "--output-dir", "logs", "-c", "echo first; exit 1").status == 123
+    assert each.run(on_local, "a", "--record-output", "--output-dir", "logs", "false").status == 123 and outputs(on_local) == {"a": None}
     assert each.run(on_local, "a", "--output-dir", "logs", "echo").status == 0 and files(on_local) == {"a.log": b"first\na\n"}
 
 
 @pytest.mark.every_case
-@pytest.mark.parametrize("text, line", [
-    (r"one\r\ntwo\r\n\r\n \n", "two"), (r"10%%\r100%%\r", "100%"), ("no end", "no end"), (r"a\0b\n", "ab"), (r"\033[2J\377", "\x1b[2J\ufffd"),
-    ("\u00e4" * 300, "\u00e4" * 98 + "...")])
-def test_the_stored_line_is_the_last_with_text_and_has_at_most_200_bytes(on_local, text, line):
-    assert each.run(on_local, "a", "--output-dir", "logs", "-c", f"printf '{text}'; exit 1").status == 123
-    assert outputs(on_local) == {"a": line} and "\x1b" not in on_local.run("status", "n").out + on_local.run("jobs", "--failed").out
+@pytest.mark.parametrize("text, lines", [
+    (r"one\r\ntwo\r\n\r\nthree\r\nfour\r\n\r\n \n", "two\nthree\nfour"), (r"10%%\r100%%\r", "100%"), ("no end", "no end"), (r"a\0b\n", "ab"),
+    (r"\033[2J\377", "\x1b[2J\ufffd"), ("\u00e4" * 300, "\u00e4" * 98 + "...")])
+def test_the_stored_lines_are_the_last_three_with_text_and_have_at_most_200_bytes(on_local, text, lines):
+    assert each.run(on_local, "a", "--record-output", "--output-dir", "logs", "-c", f"printf '{text}'; exit 1").status == 123
+    assert outputs(on_local) == {"a": lines} and "\x1b" not in on_local.run("status", "n").out + on_local.run("jobs", "--failed").out
 
 
 def test_no_item_shares_a_file_or_leads_out_of_the_directory(on_local):
@@ -66,7 +69,7 @@ def test_only_an_item_whose_lock_is_taken_gets_a_file(anywhere):
 def test_an_item_whose_file_cannot_be_opened_fails_without_starting_and_the_others_go_on(anywhere):
     pathlib.Path(anywhere.directory, "logs/a.log").mkdir(parents=True)
     os.mkfifo(f"{anywhere.directory}/logs/b.log")
-    done = each.run(anywhere, "abc", "--output-dir", "logs", "touch")
+    done = each.run(anywhere, "abc", "--record-output", "--output-dir", "logs", "touch")
     assert done.status == 123 and "cannot open logs/a.log" in done.err and outputs(anywhere) == {"a": None, "b": None}
     assert states(anywhere, "abc") == ["pending", "pending", "done"] and {"a", "b", "c"} & set(os.listdir(anywhere.directory)) == {"c"}
 

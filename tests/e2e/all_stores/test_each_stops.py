@@ -142,7 +142,7 @@ def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgr
 
 def test_a_mark_that_cannot_be_written_ends_the_call(on_local, local_directory):
     done = each.run(on_local, "ab", "-c", f"echo $KLOCK_ITEM; mkdir {local_directory}/klock:n:a%0Adone.once")
-    assert (done.status, done.out) == (71, "a\n") and "not confirmed" in done.err
+    assert (done.status, done.out) == (74, "a\n") and "not confirmed" in done.err
 
 
 @pytest.mark.every_case

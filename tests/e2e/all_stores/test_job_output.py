@@ -12,6 +12,7 @@ from support.records import jobs, pause, story
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 everywhere = on(*KINDS, "postgres")
+RECORDED = ("--record-output", "--output")
 
 
 def outputs(klock):
@@ -19,23 +20,23 @@ def outputs(klock):
 
 
 @everywhere
-@pytest.mark.parametrize("line", ["run --output log n", "flock --output log --job n f"])
+@pytest.mark.parametrize("line", ["run --record-output --output log n", "flock --record-output --output log --job n f"])
 def test_the_output_is_appended_and_a_failure_shows_its_end(anywhere, line):
     done = shells.run(anywhere, f"""klock {line} echo earlier; klock {line} -c 'echo one; echo full >&2; exit 3'; echo $?; cat log
                                     klock run fine true""")
     assert (done.out, done.err, outputs(anywhere)) == ("3\nearlier\none\nfull\n", "", ["one\nfull", None])
     assert anywhere.run("jobs", "--failed").out.splitlines()[2:] == ["    one", "    full"] and "full" not in anywhere.run("jobs").out
-    anywhere.run("run", "--expect", "1ms", "--output", "log", "n", "-c", "seq 20; false")
+    anywhere.run("run", "--expect", "1ms", *RECORDED, "log", "n", "-c", "seq 20; false")
     assert outputs(anywhere) == ["\n".join(map(str, range(11, 21))), None, None]
     (told,) = anywhere.run("jobs", "--check").out.splitlines()
     assert told.endswith(": 20")
-    anywhere.run("run", "n", "-c", "echo secret; false")
+    anywhere.run("run", "--record-output", "n", "-c", "echo secret; false")
     assert outputs(anywhere) == [None] * 4
 
 
 @everywhere
 def test_stored_output_stays_text(anywhere):
-    anywhere.run("run", "--expect", "1ms", "--output", "log", "n", "-c", r"""printf "\033[2J\t'); --\000\377 %%41 ü\r\n"; false""")
+    anywhere.run("run", "--expect", "1ms", *RECORDED, "log", "n", "-c", r"""printf "\033[2J\t'); --\000\377 %%41 ü\r\n"; false""")
     assert outputs(anywhere) == ["\033[2J\t'); --\0\ufffd %41 ü"]
     wait_until(lambda: story(anywhere) == ["late", "exit 1"], what="it is late")
     for option in "--failed", "--check":
@@ -57,12 +58,13 @@ def test_a_failed_start_stores_the_reason(anywhere):
                           (["log", "n", "./missing"], "klock: cannot run the command: No such file or directory"),
                           (["log", "n", "./script"], "klock: cannot run the command: No such file or directory"),
                           (["log", "n", "PASSWORD=secret", "true"], "klock: cannot run the command: No such file or directory")]:
-        assert anywhere.run("run", "--output", *words).status in (73, 127) and outputs(anywhere)[0] == stored
+        assert anywhere.run("run", *RECORDED, *words).status in (73, 127) and outputs(anywhere)[0] == stored
     assert anywhere.run("run", "n", "./missing").status == 127 and outputs(anywhere)[0] is None
 
 
 @pytest.mark.every_case
-@pytest.mark.parametrize("line", ["run --output log n --", "flock --output log f", "each --output log n --"])
+@pytest.mark.parametrize("line", ["run --record-output --output log n --", "flock --record-output --output log f",
+                                  "each --record-output --output log n --"])
 def test_a_url_in_the_place_of_the_program_is_not_stored(store, line):
     for url in "postgres://bob:hunter2@db/shop", "redis://:hunter2@cache":
         done = shells.run(store, f"echo item | klock {line} $UNSET {url} -f report.sql")
@@ -74,7 +76,7 @@ def test_a_url_in_the_place_of_the_program_is_not_stored(store, line):
 @everywhere
 def test_of_a_progress_bar_only_the_last_part_is_stored(anywhere):
     text = r"echo first; echo; seq 20000 | tr '\n' '\r'; printf '\r\ncrlf\r\n50%%\rerror'; false"
-    anywhere.run("run", "--output", "log", "n", "-c", text)
+    anywhere.run("run", *RECORDED, "log", "n", "-c", text)
     assert outputs(anywhere) == ["first\n\n20000\ncrlf\nerror"]
 
 
@@ -85,7 +87,7 @@ FULL = "klock: no space is left for disk/log: its file system is full"
 def stored_on_a_small_disk(klock, subcommand, command):
     """The lines that a failure stores, if its log is on a disk of 64 KiB."""
     disk = after_mounts("mkdir -p disk && mount -t tmpfs -o size=64k none disk && echo item >list && exec <list")
-    assert klock.start_program(*disk, klock.path, subcommand, "--output", "disk/log", "n", "-c", command).wait(40) != 0
+    assert klock.start_program(*disk, klock.path, subcommand, *RECORDED, "disk/log", "n", "-c", command).wait(40) != 0
     return outputs(klock)[0].splitlines()
 
 
@@ -102,7 +104,7 @@ def test_a_batch_stores_a_full_file_system_before_its_counts(store):
 
 def test_a_waiter_does_not_store_the_output_of_the_holder_before_it(store):
     store.hold("n", command="until [ -e go ]; do sleep 0.02; done; echo theirs >>log")
-    (waiter,) = store.queue("n", 1, "sh", "-c", "echo ours; false", options=("--output", "log"))
+    (waiter,) = store.queue("n", 1, "sh", "-c", "echo ours; false", options=(*RECORDED, "log"))
     store.let("go")
     assert waiter.wait() == 1 and outputs(store) == ["ours", None]
 
@@ -116,18 +118,18 @@ def test_a_waiter_does_not_store_the_output_of_the_holder_before_it(store):
     ("--output /dev/null n -c 'echo ours; false'", None),
     ("--output /dev/stdout n -c 'echo ours >&2; false' | { ! grep -q ours; }", None)])
 def test_only_text_of_this_run_in_a_regular_file_is_stored(on_local, line, stored):
-    assert shells.run(on_local, f"seq 100 >log; klock run {line}").status == 1 and outputs(on_local) == [stored]
+    assert shells.run(on_local, f"seq 100 >log; klock run --record-output {line}").status == 1 and outputs(on_local) == [stored]
 
 
 def test_a_stopped_run_stores_its_output_without_the_message_of_klock(store):
-    holder = store.start("run", "--output", "log", "n", "-c", "echo hangs; exec sleep 1000")
+    holder = store.start("run", *RECORDED, "log", "n", "-c", "echo hangs; exec sleep 1000")
     wait_until(lambda: shells.run(store, "cat log").out, what="it runs")
     assert store.run("force-release", "--yes", "n").status == 0 and holder.wait() == 79
     assert holder.err and outputs(store) == ["hangs"]
 
 
 def test_a_silent_store_does_not_change_the_status(on_redis, redis):
-    holder = on_redis.start("run", "--store-timeout", "1", "--output", "log", "n", "-c", "echo text; exec sleep 1000")
+    holder = on_redis.start("run", "--store-timeout", "1", *RECORDED, "log", "n", "-c", "echo text; exec sleep 1000")
     wait_until(lambda: shells.run(on_redis, "cat log").out, what="it runs")
     redis.freeze()
     holder.send(signal.SIGTERM)

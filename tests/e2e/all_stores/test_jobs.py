@@ -88,7 +88,7 @@ def test_expectations(anywhere):
 def test_the_check_with_failed_and_the_metric_report_each_failed_job(anywhere):
     done = shells.run(anywhere, """for name in mended failed paused running; do klock run --expect 1h $name false; done
                                    klock run mended true; klock run --expect 1ms late false; klock pause paused --for 1h
-                                   klock run --output log unexpected -c 'echo disk full; exit 3'""", timeout=40)
+                                   klock run --record-output --output log unexpected -c 'echo disk full; exit 3'""", timeout=40)
     assert done.status == 3
     anywhere.hold("running")
     wait_until(lambda: story(anywhere, "running")[0] == "running", what="the start is recorded")

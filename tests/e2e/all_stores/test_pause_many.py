@@ -134,7 +134,7 @@ def test_jobs_of_one_lock_share_its_marks(store):
 def test_a_user_with_only_the_rights_to_lock_obeys_the_pause_of_a_job(on_redis, make_klock, redis, client):
     client.execute_command("ACL", "SETUSER", "u", "on", ">pw", *KEYS, *rights("lock"))
     user = make_klock(f"redis://u:pw@127.0.0.1:{redis.port}")
-    line = "run --job j --expect 1h --output log n -c".split() + ["echo text; exit 3"]
+    line = "run --job j --expect 1h --record-output --output log n -c".split() + ["echo text; exit 3"]
     done = user.run(*line)
     assert (done.status, done.err) == (3, "")
     pause(user, "j")

@@ -58,11 +58,11 @@ def test_a_repeated_release_reports_an_overlap_after_a_failover(walled):
 
 
 @pytest.mark.parametrize("walled", ["redis"], indirect=True)
-def test_a_holder_that_comes_after_the_work_is_no_overlap(walled):
+def test_a_holder_that_comes_after_the_work_is_no_overlap_and_costs_no_mark(walled):
     empty = walled.make_server()
     run = walled.hold("n", "--ttl", "1h", "--once", "k", command="cat", stdin=subprocess.PIPE)
     walled.firewall.fail_over(empty.port)
     run.popen.stdin.close()
     wait_until(lambda: b"released" in walled.firewall.dropped, what="the first try of the release")
     assert walled.run("run", "-n", "n", "true").status == 0
-    assert run.wait(20) == 0 and "the mark of --once is missing" in run.err
+    assert (run.wait(20), run.err) == (0, "") and walled.run("once", "show", "n", "k").status == 0

@@ -31,7 +31,7 @@ BAD_COMMAND_LINES = {
     "both -n and -w": ["run", "-n", "-w", "5", "n", "true"],
     "ttl too short": ["run", "--ttl", "199ms", "n", "true"],
     "ttl 0": ["run", "--ttl", "0", "n", "true"],
-    "kill-after over a third of the ttl": ["run", "-k", "6s", "n", "true"],
+    "kill-after over a third of the ttl": ["run", "-k", "41s", "n", "true"],
     "kill-after over a third of a short ttl": ["run", "--ttl", "3s", "-k", "2s", "n", "true"],
     "conflict exit code 256": ["run", "-E", "256", "n", "true"],
     "conflict exit code -1": ["run", "-E", "-1", "n", "true"],

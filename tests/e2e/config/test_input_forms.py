@@ -12,17 +12,22 @@ from support.proc import wait_until
 @pytest.mark.parametrize("prefix, cause", [
     ('"app:"', "begins with a quote"), ("app:'", "ends with a quote"), ("\u201capp:\u201d", "typographic quote (U+201C)"),
     ("app:\u00a0", "no-break space"), ("app\u200b:", "invisible character (U+200B)")])
-def test_a_prefix_by_accident_gets_a_warning_and_stays(on_redis, client, prefix, cause):
-    holder = on_redis.hold("n", env={"KLOCK_PREFIX": prefix})
-    assert "KLOCK_PREFIX" in holder.err and cause in holder.err and holder.err.count("\n") == 1
+def test_a_prefix_by_accident_is_refused_in_the_environment_and_stays_in_an_option(on_redis, client, prefix, cause):
+    done = on_redis.run("run", "n", "echo", "ran", env={"KLOCK_PREFIX": prefix})
+    assert (done.status, done.out, done.err.count("\n")) == (78, "", 1) and "KLOCK_PREFIX" in done.err and cause in done.err
+    holder = on_redis.hold("n", "--prefix", prefix)
+    assert "--prefix" in holder.err and cause in holder.err and holder.err.count("\n") == 1
     assert client.exists(prefix + "n")
-    assert on_redis.run("run", "-q", "m", "true", env={"KLOCK_PREFIX": prefix}).err == ""
+    assert on_redis.run("run", "-q", "--prefix", prefix, "m", "true").err == ""
 
 
 @pytest.mark.parametrize("end, cause", [(" ", "ends with a space"), ('"', "quote"), (" # shared", "comment")])
-def test_a_directory_by_accident_gets_a_warning_and_stays(make_klock, tmp_path, end, cause):
-    done = make_klock(f"local:{tmp_path}/locks{end}").run("run", "n", "true")
-    assert done.status == 0 and "KLOCK_URL" in done.err and cause in done.err and (tmp_path / f"locks{end}").is_dir()
+def test_a_directory_by_accident_is_refused_in_the_environment_and_stays_in_an_option(make_klock, tmp_path, end, cause):
+    klock = make_klock(f"local:{tmp_path}/locks{end}")
+    done = klock.run("run", "n", "true")
+    assert done.status == 78 and "KLOCK_URL" in done.err and cause in done.err and not (tmp_path / f"locks{end}").exists()
+    done = klock.run("run", "--url", klock.url, "n", "true")
+    assert done.status == 0 and "--url" in done.err and cause in done.err and (tmp_path / f"locks{end}").is_dir()
 
 
 @pytest.mark.parametrize("word", ["o'brien:", "app$:", "\u0645\u06cc\u200c\u0631\u0648\u0645:", "caf\u00e9:"])
@@ -189,8 +194,9 @@ def test_an_empty_pipe_as_the_configuration_gets_a_warning(on_local):
     assert done.status == 0 and "empty pipe" in done.err and done.err.count("\n") == 1
 
 
-def test_a_database_that_depends_on_the_account_gets_a_warning(make_klock, postgres):
-    assert "each account has locks of its own" in make_klock(f"postgres://127.0.0.1:{postgres.port}/").run("status", "n").err
+def test_a_database_that_depends_on_the_account_is_refused(make_klock, postgres):
+    done = make_klock(f"postgres://127.0.0.1:{postgres.port}/").run("status", "n")
+    assert done.status == 78 and "each account would have locks of its own" in done.err
 
 
 def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
@@ -198,32 +204,33 @@ def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
     assert (done.status, done.out) == (78, "") and "empty pipe" in done.err
 
 
-def test_a_named_file_that_drops_the_usual_url_gets_a_warning(make_klock, tmp_path):
+def test_a_named_file_that_drops_the_usual_url_is_refused(make_klock, tmp_path):
     klock = make_klock()
     usual = pathlib.Path(klock.directory, "config/klock/klock.toml")
     usual.parent.mkdir(parents=True)
     usual.write_text("url = 'unix:///nowhere.sock'\n")
     (tmp_path / "job.toml").write_text("max-hold = '1h'\n")
-    assert "has no url" in klock.run("run", "--config", tmp_path / "job.toml", tmp_path.name, "true").err
+    done = klock.run("run", "--config", tmp_path / "job.toml", tmp_path.name, "true")
+    assert done.status == 78 and f"{usual} sets the url, but is not read" in done.err
     assert klock.run("run", "--config", "/dev/null", tmp_path.name, "true").err == ""
 
 
-def test_a_named_file_that_drops_the_usual_prefix_gets_a_warning(make_klock, tmp_path):
+def test_a_named_file_that_drops_the_usual_prefix_is_refused(make_klock, tmp_path):
     klock = make_klock()
     usual, named = pathlib.Path(klock.directory, "config/klock/klock.toml"), tmp_path / "job.toml"
     usual.parent.mkdir(parents=True)
     url = f"url = 'local:{tmp_path}'\n"
     usual.write_text(url + "prefix = 'prod:'\n")
-    for text, is_told in (url, True), (url + "prefix = 'klock:'", False), (f"url = 'local:{klock.directory}'", False):
+    for text, is_refused in (url, True), (url + "prefix = 'klock:'", False), (f"url = 'local:{klock.directory}'", False):
         named.write_text(text)
         done = klock.run("run", "--config", named, "n", "true")
-        assert (done.status, "has no prefix" in done.err, bool(done.err)) == (0, is_told, is_told)
+        assert (done.status, "sets the prefix" in done.err, bool(done.err)) == (78 if is_refused else 0, is_refused, is_refused)
 
 
-def test_a_password_without_a_url_gets_a_warning(make_klock, tmp_path):
+def test_a_password_without_a_url_is_refused(make_klock, tmp_path):
     klock, env = make_klock(), {"KLOCK_PASSWORD_FILE": "password"}
-    assert "but no URL" in klock.run("run", tmp_path.name, "true", env=env).err
-    assert "but no URL" in klock.run("run", "--sentinel-user", "batch", tmp_path.name, "true").err
+    for done in klock.run("run", tmp_path.name, "true", env=env), klock.run("run", "--sentinel-user", "batch", tmp_path.name, "true"):
+        assert done.status == 78 and "but no URL" in done.err
     assert klock.run("run", "--url", "local:", tmp_path.name, "true", env=env).err == ""
 
 
@@ -246,19 +253,19 @@ def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path
 
 
 def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_local, tmp_path):
-    (tmp_path / "klock.toml").write_text("quiet = true\n")
-    env = {"KLOCK_PREFIX": '"app:"', "KLOCK_CONFIG": str(tmp_path / "klock.toml")}
+    (tmp_path / "klock.toml").write_text("""quiet = true\nprefix = '"app:"'\n""")
+    env = {"KLOCK_CONFIG": str(tmp_path / "klock.toml")}
     assert on_local.run("run", "n", "true", env=env).err == ""
     assert "a quote" in on_local.run("doctor", env=env).err
 
 
-def test_a_setting_that_gets_lost_in_the_home_directory(make_klock, local_directory, tmp_path):
+def test_a_setting_that_gets_lost_in_the_home_directory_is_refused(make_klock, local_directory, tmp_path):
     klock = make_klock()
     file = pathlib.Path(klock.directory, "home/.config/klock/klock.toml")
     file.parent.mkdir(parents=True)
     file.write_text(f'url = "local:{local_directory}"\n')
     done = klock.run("run", tmp_path.name, "true", env={"XDG_CONFIG_HOME": "/nowhere"})
-    assert done.status == 0 and "is not read, as HOME or XDG_CONFIG_HOME" in done.err
+    assert done.status == 78 and "is not read, as HOME or XDG_CONFIG_HOME" in done.err
 
 
 def test_a_script_that_has_become_the_outcome_file_is_kept(on_local):

@@ -24,14 +24,14 @@ def write_config(klock, text, where="config/klock"):
 
 
 def setting(done, name):
-    """'15s (default)' of the line of -v that tells setting `name`."""
+    """'2m (default)' of the line of -v that tells setting `name`."""
     match = re.search(rf"\b{name}:? (.*\))$", done.err, re.MULTILINE)
     assert match, (name, done.err)
     return match[1]
 
 
 def test_default_is_told_with_its_origin(on_local):
-    assert setting(on_local.run("run", "-v", "n", "true"), "ttl") == "15s (default)"
+    assert setting(on_local.run("run", "-v", "n", "true"), "ttl") == "2m (default)"
 
 
 def test_flag_beats_environment_beats_file(on_local):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""klock under sudo says when it lacks the settings of sudo's caller."""
+"""klock under sudo refuses to run when it lacks the settings of sudo's caller."""
 import pytest
 
 # Like sudo, it stays as the parent, and gives its command a new environment.
@@ -14,8 +14,9 @@ def sudo(host):
     (host.work / "server.toml").write_text(f'url = "{URL}"\n')
 
     def run(*options, env=None):
+        """Returns the refusal, or "" if the command has run."""
         done = host.root.start_program("sudo", "klock", "run", *options, "n", "echo", "ran", env=env)
-        assert (done.wait(), done.out) == (0, "ran\n") and "secret" not in done.err
+        assert (done.wait(), done.out) == ((78, "") if done.err else (0, "ran\n")) and "secret" not in done.err
         return done.err
 
     return run
@@ -23,12 +24,12 @@ def sudo(host):
 
 @pytest.mark.parametrize("variable, value, harmless", [("KLOCK_URL", URL, "local:"), ("KLOCK_PREFIX", "app:", "klock:"),
                                                        ("KLOCK_CONFIG", "server.toml", "/dev/null")])
-def test_a_dropped_variable_is_named(sudo, variable, value, harmless):
+def test_a_dropped_variable_is_refused_by_name(sudo, variable, value, harmless):
     assert f"sudo has dropped {variable}" in sudo(env={variable: value})
     assert (sudo(env={variable: harmless}), sudo("--url", "local:", env={variable: value})) == ("", "")
 
 
-def test_the_file_of_the_caller_is_named(host, sudo):
+def test_a_skipped_file_of_the_caller_is_refused_by_name(host, sudo):
     (host.work / "passwd").write_text("root:x:0:0::/var/lib/work/home0:\nann:x:4711:4711::/var/lib/work/ann:\n")
     assert host.root.start_program("mount", "--bind", "passwd", "/etc/passwd").wait() == 0
     assert sudo() == ""

@@ -128,5 +128,5 @@ def test_only_yes_confirms_a_forced_release(on_local, prompt):
 def test_a_mark_that_cannot_be_written_is_no_failed_release(on_local):
     done = on_local.start_program("strace", "-o", "/dev/null", "-e", "inject=/^rename:error=ENOSPC",
                                   on_local.path, "run", "--once", "k", "n", "true")
-    assert done.wait() == 0 and "the mark of --once is missing" in done.err and "confirmed" not in done.err
+    assert done.wait() == 74 and "its mark may be missing" in done.err and "confirmed" not in done.err
     assert "released" in on_local.run("log").out and on_local.run("once", "show", "n", "k").status == 1

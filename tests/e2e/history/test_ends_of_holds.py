@@ -79,7 +79,7 @@ def test_the_token_of_a_run_that_has_joined_releases_nothing(store):
 
 
 def test_a_loss_that_only_the_release_finds_is_logged_once(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "1h", command="until [ -e go ]; do sleep 0.02; done")
+    holder = on_redis.hold("n", "--ttl", "1h", "--on-gone", "lost", command="until [ -e go ]; do sleep 0.02; done")
     client.flushall()
     on_redis.let("go")
     assert holder.wait() == 79 and on_redis.run("log").out.count(" lost ") == 1

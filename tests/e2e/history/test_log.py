@@ -173,7 +173,7 @@ def test_a_second_acquire_of_the_same_shell_is_no_timeout(store):
 
 
 def test_lost_when_the_record_is_taken_away(store, request):
-    holder = store.hold("n", *SHORT_LEASE)
+    holder = store.hold("n", *SHORT_LEASE, "--on-gone", "lost")
     if store.url.startswith("local:"):
         directory = request.getfixturevalue("local_directory")
         (directory / next(name for name in os.listdir(directory) if name.endswith(".lock"))).unlink()
@@ -458,7 +458,7 @@ def test_a_loss_without_contact_is_told_once(on_redis, client):
 
 
 def test_a_loss_that_was_found_out_is_no_expiry_as_well(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", f"{SLOW}s")
+    holder = on_redis.hold("n", "--ttl", f"{SLOW}s", "--on-gone", "lost")
     client.delete("klock:n")
     assert holder.wait() == 79
     assert on_redis.run("run", "n", "--", "true").status == 0

@@ -26,7 +26,7 @@ def test_runs_are_counted_by_group(store):
     assert {name: group["acquired"] for name, group in groups.items()} == {"a": 2, "b": 2}
     assert groups["a"]["released"] == 2 and groups["a"]["held"]["count"] == 2 and groups["a"]["conflicts"] == 0
     assert list(groups_of(store, "a*")) == ["a"] and list(groups_of(store, "x")) == []
-    assert groups["a"]["ttl_ms"] == (None if store.url.startswith("local:") else 15000)
+    assert groups["a"]["ttl_ms"] == (None if store.url.startswith("local:") else 120_000)
     text = store.run("stats").out
     assert "a: 2 acquired since" in text and "held" in text
 

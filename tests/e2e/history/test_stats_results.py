@@ -73,7 +73,7 @@ def test_a_stopped_run_fails_once_in_its_own_group(anywhere):
 @pytest.mark.parametrize("finder", ["renewal", "release"])
 def test_a_lost_lease_is_one_failure_though_the_command_exits_0(anywhere, kind, sites, finder, request):
     ttl = str(2 * SLOW) if finder == "renewal" else "1h"
-    holder = anywhere.hold("n", "--on-lost", "warn", "--ttl", ttl, command="cat", stdin=subprocess.PIPE)
+    holder = anywhere.hold("n", "--on-gone", "lost", "--on-lost", "warn", "--ttl", ttl, command="cat", stdin=subprocess.PIPE)
     if kind == "local":
         next(request.getfixturevalue("local_directory").glob("*.lock")).unlink()
     for server in [] if kind == "local" else sites(kind).servers if kind == "redlock" else [sites("redis")]:

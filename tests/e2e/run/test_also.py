@@ -149,7 +149,7 @@ def test_forced_release_of_either_stops_the_command(every_store, name):
 @pytest.mark.parametrize("name", ["a", "b"])
 def test_losing_one_is_losing_all(on_redis, client, name, tmp_path):
     report = tmp_path / "outcome"
-    holder = hold_both(on_redis, *SHORT_LEASE, "--outcome-file", str(report))
+    holder = hold_both(on_redis, *SHORT_LEASE, "--on-gone", "lost", "--outcome-file", str(report))
     command = holder.command
     client.delete(f"klock:{name}")
     assert holder.wait() == 79 and not alive(command) and f"klock: {name}: " in holder.err

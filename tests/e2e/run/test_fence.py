@@ -133,7 +133,8 @@ def test_a_nested_run_tells_the_fence_of_a_further_lock(every_store):
 
 def test_a_lost_hold_passes_its_fence_through_a_run_with_also(on_redis, client):
     nested = f"{on_redis.path} run other --also n {on_redis.path} run n printenv KLOCK_FENCE"
-    holder = on_redis.hold("n", "--ttl", "1h", "--on-lost", "warn", command=f"echo $KLOCK_FENCE; until [ -e go ]; do sleep 0.02; done; {nested}")
+    holder = on_redis.hold("n", "--ttl", "1h", "--on-gone", "lost", "--on-lost", "warn",
+                           command=f"echo $KLOCK_FENCE; until [ -e go ]; do sleep 0.02; done; {nested}")
     client.flushall()
     on_redis.let("go")
     assert holder.wait() == 79 and "gets that hold's fence" in holder.err

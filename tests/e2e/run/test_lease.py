@@ -13,7 +13,7 @@ FAMILY = "sleep 1001 & sleep 1002"
 
 
 def test_deleted_key_stops_the_whole_group_with_79(on_redis, client):  # C1, R7
-    holder = on_redis.hold("n", *SHORT_LEASE, command=FAMILY)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "lost", command=FAMILY)
     pgid = holder.command
     client.delete("klock:n")
     assert holder.wait(4) == 79
@@ -22,7 +22,7 @@ def test_deleted_key_stops_the_whole_group_with_79(on_redis, client):  # C1, R7
 
 
 def test_loss_is_79_though_the_command_then_ends_well(on_redis, client):  # C24
-    holder = on_redis.hold("n", *SHORT_LEASE, command="trap 'exit 0' TERM; while :; do sleep 0.05; done")
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "lost", command="trap 'exit 0' TERM; while :; do sleep 0.05; done")
     client.delete("klock:n")
     assert holder.wait() == 79
 
@@ -57,7 +57,7 @@ def test_lost_lease_tells_who_has_it_now(on_redis, client):  # R21
 
 
 def test_on_lost_warn_lets_the_command_finish_and_still_says_79(on_redis, client):
-    holder = on_redis.hold("n", *SHORT_LEASE, "--on-lost", "warn", command="read x; echo done", stdin=-1)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "lost", "--on-lost", "warn", command="read x; echo done", stdin=-1)
     client.delete("klock:n")
     wait_until(lambda: "lost" in holder.err, what="the warning")
     assert holds_for(lambda: holder.status is None, 0.3)
@@ -158,10 +158,10 @@ def test_ttl_is_honoured_and_renewed(on_redis, client):  # C34, C30
     assert lowest > 900, "renewed every third of it"
 
 
-def test_default_lease_is_15_s(on_redis, client):
+def test_default_lease_is_2_minutes(on_redis, client):
     holder = on_redis.hold("n")
     left = client.pttl("klock:n")
-    assert 14_999 - 1000 * (time.monotonic() - holder.started) <= left <= 15_000
+    assert 119_999 - 1000 * (time.monotonic() - holder.started) <= left <= 120_000
 
 
 @pytest.mark.deep
@@ -189,8 +189,8 @@ def test_server_restart_with_its_data_disturbs_nothing(make_klock, make_redis): 
     assert holder.wait() == 0 and not client.exists("klock:n")
 
 
-def test_server_restart_without_its_data_is_loss(on_redis, redis):
-    holder = on_redis.hold("n", *SHORT_LEASE)
+def test_server_restart_without_its_data_is_loss_with_on_gone_lost(on_redis, redis):
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "lost")
     redis.restart()
     assert holder.wait() == 79 and on_redis.is_free("n")
 

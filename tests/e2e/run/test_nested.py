@@ -108,7 +108,7 @@ def test_forced_release_ends_both(nested):
 
 def test_lost_lease_ends_both(on_redis, client):
     script = f'"{on_redis.path}" run -k 0.2 n -- sh -c "trap \'\' TERM; echo \\$\\$; while :; do sleep 1; done"; echo status $?'
-    holder = on_redis.start("run", *SHORT_LEASE, "-k", "0.5", "n", "--", "sh", "-c", script)
+    holder = on_redis.start("run", *SHORT_LEASE, "--on-gone", "lost", "-k", "0.5", "n", "--", "sh", "-c", script)
     inner = int(wait_until(lambda: holder.out.split(), what="the inner command runs")[0])
     client.delete("klock:n")
     assert holder.wait() == 79

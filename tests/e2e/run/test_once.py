@@ -65,7 +65,7 @@ def test_a_killed_klock_has_not_completed_it(store):
 
 
 def test_a_lost_lease_has_not_completed_it(on_redis, client):
-    holder = on_redis.hold("n", "--once", "today", *SHORT_LEASE, command="trap 'exit 0' TERM; sleep 1000 & wait")
+    holder = on_redis.hold("n", "--once", "today", *SHORT_LEASE, "--on-gone", "lost", command="trap 'exit 0' TERM; sleep 1000 & wait")
     client.delete("klock:n")
     assert holder.wait() == 79
     assert run_once(on_redis).out == "ran\n"
@@ -140,8 +140,10 @@ def test_an_unconfirmed_release_says_that_the_mark_may_be_missing(on_redis, redi
     holder = on_redis.hold("n", "--once", "today", *SHORT_LEASE, command="cat > /dev/null", stdin=-1)
     redis.kill()
     holder.popen.stdin.close()
-    assert holder.wait() == 0
-    assert "could not be confirmed" in holder.err and "--once" in holder.err
+    wait_until(lambda: "could not be confirmed" in holder.err, what="the release has failed")
+    holder.send(signal.SIGTERM)  # or it would try for ten minutes
+    assert holder.wait() == 74
+    assert "its mark may be missing" in holder.err and "--once today" in holder.err
 
 
 def test_once_needs_no_lock_to_look(store):
@@ -193,8 +195,8 @@ def test_a_lost_companion_leaves_no_mark(store):
 
 
 @pytest.mark.parametrize("status", [0, 3])
-def test_a_mark_after_a_graceful_end_is_reported(store, status):
+def test_a_graceful_end_after_a_signal_gives_143_and_no_mark(store, status):
     holder = store.hold("n", "--once", "today", command=f"trap 'exit {status}' TERM; sleep 1000 & wait")
     holder.send(signal.SIGTERM)
-    assert holder.wait() == status and ("klock once clear" in holder.err) == (status == 0)
-    assert run_once(store).out == ("" if status == 0 else "ran\n")
+    assert holder.wait() == 143 and f"exited with {status} after SIGTERM" in holder.err and "set the mark with" in holder.err
+    assert run_once(store).out == "ran\n"

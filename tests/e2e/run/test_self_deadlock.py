@@ -64,14 +64,14 @@ def test_the_slot_of_a_stranger_is_waited_for(store):
 
 
 @pytest.mark.parametrize("first", ["klock acquire n >/dev/null", 'eval "$(klock acquire n)"; unset KLOCK_TOKEN KLOCK_HELD'])
-def test_a_hold_that_was_thrown_away(store, first):
+def test_a_hold_that_was_thrown_away_ends_with_its_shell_when_the_named_keeper_is_killed(store, first):
     script = shells.start(store, first + '; eval "$(klock acquire n)"; echo $?; read -r line; true')
     assert wait_until(lambda: script.out, what="refused") == "75\n" and "holds it already" in script.err
     named = int(re.search(r"kill (\d+)", script.err)[1])
     assert named == shells.keeper(store)
     os.kill(named, signal.SIGTERM)
     wait_until(lambda: store.is_free("n"), what="released")
-    assert shells.finish(script) == 0
+    assert script.wait() == 143
 
 
 @pytest.mark.parametrize("before", ["klock run n --", f"klock run -s n -- {CLEAN}", 'eval "$(klock acquire n)";'])

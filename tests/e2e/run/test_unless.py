@@ -94,7 +94,7 @@ def test_other_signals_reach_the_check_and_end_nothing(store):
 
 @pytest.mark.parametrize("check", [LONG_CHECK, STUBBORN_CHECK])
 def test_lease_lost_during_the_check(on_redis, client, check):
-    holder, pid = start_check(on_redis, check, *SHORT_LEASE, "-k", "0.2")
+    holder, pid = start_check(on_redis, check, *SHORT_LEASE, "--on-gone", "lost", "-k", "0.2")
     client.delete("klock:n")
     assert holder.wait() == 79 and not alive(pid) and "ran" not in holder.out
     assert "lost" in holder.err and "check" in holder.err

@@ -168,7 +168,7 @@ def test_holder_that_is_wiped_out_is_followed_when_its_lease_ends(on_redis, clie
 
 
 def test_waiter_outlives_a_restart_of_the_server(on_redis, redis):
-    holder = on_redis.hold("n", *SHORT_LEASE)
+    holder = on_redis.hold("n", *SHORT_LEASE, "--on-gone", "lost")
     waiter = on_redis.queue("n", 1, "echo", "mine")[0]
     redis.kill()
     assert holds_for(lambda: waiter.status is None, 0.5)

@@ -105,7 +105,7 @@ def set_up(reader, text):
     if status not in (0, 1):  # a server that has just started gets a warning
         yield f"klock doctor: {output}"
     yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){0,5}(klock .*)$", text, re.M))
-    reader.run('klock run --output backup.log backup -c '
+    reader.run('klock run --record-output --output backup.log backup -c '
                '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
 
 

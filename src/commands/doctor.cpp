@@ -118,7 +118,7 @@ int doctor(const DoctorRequest& request) {
     findings->insert(findings->begin(),
                      {Severity::ok, "store", context->store->describe() + ", this host only"});
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
-  for (const StoreDoubt& doubt : settings.doubts) 
+  for (const StoreDoubt& doubt : settings.doubts)
     findings->push_back({Severity::danger, "settings", doubt.what + "; klock refuses to run", doubt.hint});
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);

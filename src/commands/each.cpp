@@ -32,8 +32,11 @@ void plan_call(Plan& plan) {
 }
 
 // Returns false after it has reported a failure, which counts as one of --output would.
-bool prepare_output_dir(Run& run, const EachRequest& request) {
+bool prepare_output_dir(Run& run, Batch& batch) {
+  const EachRequest& request = batch.request;
   const Status made = request.output_dir ? OutputFile::make_directory(*request.output_dir) : Status();
+  if (made && request.output_dir && !records_output(run.settings))
+    batch.stored_directory = real_path(*request.output_dir);
   if (made) return true;
   run.outcome.failed(made.error(), run.context().fail(request.name, made.error()));
   record_failed_start(run);
@@ -73,9 +76,7 @@ Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(owed, map_shared<OwedMarks>());
   batch.owed = owed.get();
   KLOCK_TRY(can_start, plan_run(run, plan_call));
-  if (!can_start || !prepare_output_dir(run, batch.request)) return {};
-  if (batch.request.output_dir && !records_output(run.settings))
-    batch.stored_directory = real_path(*batch.request.output_dir);
+  if (!can_start || !prepare_output_dir(run, batch)) return {};
   batch.id = run.plan.claims.front().token.id();
   // The dispatcher is forked from the guard, and must not be taken for one.
   std::array<char, 16> process_name{};

@@ -136,12 +136,14 @@ std::optional<StoreDoubt> doubt_of_home(const RawValues& values) {
     if (path == wanted || path == k_file_in_home ||
         !add_file(path, Origin::user_file, Need::optional, ErrorKind::config, "", skipped))
       continue;
-    const std::string cause = wanted.empty() ? "HOME is not set" : "HOME or XDG_CONFIG_HOME leads to " + wanted;
+    const std::string cause =
+        wanted.empty() ? "HOME is not set" : "HOME or XDG_CONFIG_HOME leads to " + wanted;
     if (auto doubt = doubt_of_values(skipped, values, cause, "set HOME or KLOCK_CONFIG")) return doubt;
   }
   if (values.contains("url")) return std::nullopt;
   const auto out_of_reach = [](const std::string& path, Refusal refusal) {
-    return StoreDoubt{"this user may not look for " + path + ", which may name a server", k_set_a_url, refusal};
+    return StoreDoubt{"this user may not look for " + path + ", which may name a server", k_set_a_url,
+                      refusal};
   };
   if (is_covered(k_system_file)) return out_of_reach(k_system_file, Refusal::unless_stated);
   if (access(wanted.c_str(), F_OK) == 0) return std::nullopt;

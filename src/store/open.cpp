@@ -13,8 +13,7 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
   if (const auto* sentinel = std::get_if<SentinelUrl>(&url)) return open_redis_store(*sentinel, prefix);
   if (const auto* cluster = std::get_if<ClusterUrl>(&url)) return open_redis_store(*cluster, prefix);
   if (const auto* redlock = std::get_if<RedlockUrl>(&url)) return open_redlock_store(*redlock, prefix);
-  if (const auto* postgres = std::get_if<PostgresUrl>(&url))
-    return open_postgres_store(*postgres, prefix);
+  if (const auto* postgres = std::get_if<PostgresUrl>(&url)) return open_postgres_store(*postgres, prefix);
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 

@@ -21,8 +21,8 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
   // If our own shell holds the lock, say that any other end of the hold stops that shell.
   for (const Holder& holder : holders)
     if (const auto own = holding_ancestor(holder, ancestors); own && own->keeper != 0)
-      return {"this shell or its caller",
-              "without its token, the hold ends only with that shell; kill " + std::to_string(own->keeper) + " ends both"};
+      return {"this shell or its caller", "without its token, the hold ends only with that shell; kill " +
+                                              std::to_string(own->keeper) + " ends both"};
   return {describe_holder(holders.front()), force};
 }
 

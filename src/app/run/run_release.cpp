@@ -50,7 +50,7 @@ class Release {
 
  private:
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
-  void tell_of_wait(const HeldLock& lock, const std::string& why);
+  End tell_of_wait(const HeldLock& lock, const std::string& why);
   void take_signals();
   const Claim& claim_of(const HeldLock& lock) const {
     return *std::find_if(claims_.begin(), claims_.end() - 1,
@@ -81,8 +81,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   const Instant now = BootClock::now();
   if (lock.lost) {
     lock.hold->release_as_lost(how.reason);
-    if (complete && now >= lock.lease.deadline) tell_of_wait(lock, k_lease_ended_first);
-    return End::unknown;
+    return complete && now >= lock.lease.deadline ? tell_of_wait(lock, k_lease_ended_first) : End::unknown;
   }
   const Instant limit = lock.lease.deadline == k_never
                             ? now + k_unleased_time
@@ -91,8 +90,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (!trouble.empty() && (given_up_ || now >= limit)) return unconfirmed(lock, complete, trouble);
   if (now >= lock.lease.deadline) {
     lock.hold->release_as_lost(k_lease_ended_first);
-    if (complete) tell_of_wait(lock, k_lease_ended_first);
-    return complete ? End::unknown : ends(End::unknown, k_lease_ended_first);
+    return complete ? tell_of_wait(lock, k_lease_ended_first) : ends(End::unknown, k_lease_ended_first);
   }
   Instant deadline = std::min(until, limit);
   for (Interrupt interrupt{signals_.fd()};;) {
@@ -120,16 +118,15 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
 
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
   is_store_away_ |= complete;
-  if (complete && BootClock::now() < patience_.limit())
-    tell_of_wait(lock, why);
-  else
-    context_.tell(lock.name, why, lock.lease.deadline == k_never ? "" : "the lease ends by itself");
+  if (complete && BootClock::now() < patience_.limit()) return tell_of_wait(lock, why);
+  context_.tell(lock.name, why, lock.lease.deadline == k_never ? "" : "the lease ends by itself");
   return End::unknown;
 }
 
-void Release::tell_of_wait(const HeldLock& lock, const std::string& why) {
+Release::End Release::tell_of_wait(const HeldLock& lock, const std::string& why) {
   has_told_of_wait_ = true;
   context_.tell(lock.name, why, k_waiting_to_mark);
+  return End::unknown;
 }
 
 Status Release::write_owed_marker(const HeldLock& lock) {

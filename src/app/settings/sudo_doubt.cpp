@@ -48,12 +48,14 @@ std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& 
     const char* const variable = find_setting(name)->variable;
     const std::string value = of_caller(variable);
     const bool is_from_file = value.empty() && theirs.contains(name);
-    if (ours->given() || (is_from_file ? theirs.at(name).value == ours->value : value.empty() || value == ours->value))
+    if (ours->given() ||
+        (is_from_file ? theirs.at(name).value == ours->value : value.empty() || value == ours->value))
       continue;
     const std::string dropped = !is_from_file ? variable : named.empty() ? "" : "KLOCK_CONFIG";
     return StoreDoubt{
         (dropped.empty() ? "under sudo klock does not read " + file : "sudo has dropped " + dropped) +
-            (ours == &settings.prefix ? ", so the default prefix would apply" : ", so the store would be this host"),
+            (ours == &settings.prefix ? ", so the default prefix would apply"
+                                      : ", so the store would be this host"),
         std::string("put the ") + name + " into /etc/klock/klock.toml, or " +
             (dropped.empty() ? "give --" + std::string(name) : "use sudo --preserve-env=" + dropped),
         settings.url_text.given() ? Refusal::never : Refusal::unless_stated};

@@ -20,8 +20,8 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
                       {"succeeded", run.succeeded},
                       {"result", run.result},
                       {"output", text_or_null(run.output)}});
-    if (!run.output_file.empty()) runs.back()["output_file"] = run.output_file;
-  }
+      if (!run.output_file.empty()) runs.back()["output_file"] = run.output_file;
+    }
     all.push_back(
         {{"name", job.name},
          {"state", job_state_name(job.state)},

@@ -53,7 +53,8 @@ def test_no_job_outlives_its_lease(on_redis, redis, client, form):
 def test_a_job_that_starves_its_guard_does_not_outlive_its_lease(on_redis, redis, client, options):
     work = """exec perl -e '$SIG{TERM} = IGNORE; for (1..300) { fork or do { alarm 40; sleep 8; 1 while 1 } } sleep'"""
     processor = str(min(os.sched_getaffinity(0)))
-    job = on_redis.start_program("taskset", "-c", processor, on_redis.path, "run", *options, "n", "-c", "echo $$; " + work)
+    job = on_redis.start_program("taskset", "-c", processor, on_redis.path, "run", "--ttl", "15", *options,
+                                 "n", "-c", "echo $$; " + work)
     command = os.pidfd_open(int(wait_until(lambda: job.out, what="the job runs")))
     end_ms = client.pipeline().execute_command("PEXPIRETIME", "klock:n").client_pause(600_000).execute()[0]
     death = times_of_death({command: "n"})["n"]

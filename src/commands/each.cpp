@@ -34,13 +34,14 @@ void plan_call(Plan& plan) {
 // Returns false after it has reported a failure, which counts as one of --output would.
 bool prepare_output_dir(Run& run, Batch& batch) {
   const EachRequest& request = batch.request;
-  const Status made = request.output_dir ? OutputFile::make_directory(*request.output_dir) : Status();
-  if (made && request.output_dir && !records_output(run.settings))
-    batch.stored_directory = real_path(*request.output_dir);
-  if (made) return true;
-  run.outcome.failed(made.error(), run.context().fail(request.name, made.error()));
-  record_failed_start(run);
-  return false;
+  if (!request.output_dir) return true;
+  if (const Status made = OutputFile::make_directory(*request.output_dir); !made) {
+    run.outcome.failed(made.error(), run.context().fail(request.name, made.error()));
+    record_failed_start(run);
+    return false;
+  }
+  if (!records_output(run.settings)) batch.stored_directory = real_path(*request.output_dir);
+  return true;
 }
 
 // A call that has joined its caller's hold is seen as that hold.

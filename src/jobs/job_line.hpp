@@ -11,9 +11,9 @@
 //
 //   a start that gets no hold of its own   waiting, with the id "ID.expect"
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
-//   the output of a run                    waiting, with the id "ID.output" the text in `reason`, and a path
-//   in `file` a pause, or its end                    paused, with its length or 0 in `held`, which may be
-//   empty a skip by --unless                     released, with no result, and the flag U or a fixed reason
+//   the output of a run                    waiting, with the id "ID.output", text in `reason`, path in `file`
+//   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
+//   a skip by --unless                     released, with no result, and the flag U or a fixed reason
 #pragma once
 
 #include "lease/event.hpp"

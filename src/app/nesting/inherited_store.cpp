@@ -35,9 +35,8 @@ bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
 
 // Returns the holds that have `names` and do not contradict `flags` and `key`, in the order of `tokens`.
 // Returns none if `flags` and `key` already lead to all of these holds, and then adds k_inherits_store to
-// `flags`. With `heed_variables`, an environment
-// variable that has changed since the hold began counts like an option: `KLOCK_URL=other klock run NAME` asks
-// for another lock.
+// `flags`. With `heed_variables`, an environment variable that has changed since the hold began counts like
+// an option: `KLOCK_URL=other klock run NAME` asks for another lock.
 std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
                                        const std::vector<KnownToken>& tokens, RawValues& flags,
                                        const std::optional<std::string>& key, bool heed_variables) {

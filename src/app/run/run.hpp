@@ -88,8 +88,8 @@ struct Work {
   bool is_signalled = end.asked_to_end != 0 || end.passed_on != 0;
   bool has_result = true;  // false: the job has neither succeeded nor failed
   bool may_mark = true;    // false: not even a success gets the marker of --once
-  std::optional<Error> failure =
-      {};                   // the command has exited with 0, but its files have not reached the disk
+  // The command has exited with 0, but its files have not reached the disk.
+  std::optional<Error> failure = {};
   bool is_settled = false;  // the store has confirmed the holds after the command, so no later loss counts
   Status marked = {};       // an error: the work has earned the marker of --once, but that is not confirmed
   std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output

@@ -92,8 +92,7 @@ std::string broken_pipe_hint(const Run& run, const CommandOutcome& end) {
       !needs_pipefail(run.request.shell_command.value_or("")))
     return {};
   return "the string of -c runs with pipefail, so a writer fails if its reader ends early, as head does; to "
-         "allow "
-         "that, begin with 'set +o pipefail;'";
+         "allow that, begin with 'set +o pipefail;'";
 }
 
 void report_mark(Run& run, const Work& work) {

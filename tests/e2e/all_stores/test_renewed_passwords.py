@@ -323,6 +323,7 @@ def test_libpq_reads_its_own_file_at_each_login(klock, name, parameter):
     klock.env["KLOCK_URL"] += parameter
     renew_passfile()
     script = shells.hold(klock, f"{' '.join(LEASE)} n")
+    await_renewal(klock)  # or the keeper's first login could fall between the new file and the server's new password
     renew_passfile()
     await_renewal(klock)
     assert (shells.finish(script), script.err, klock.login.refusals()) == (0, "", 0)

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: MIT
+// Finds out how a shell would read each placeholder of a line, so that an item can be put there as text.
+// Where shells differ, or a further shell reads the text again, the answer is `unknown`. All functions are
+// pure.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+// Whether `program`, which may be a path, is a shell of the POSIX family.
+bool is_posix_shell(std::string_view program);
+
+// Who reads a word of a command.
+enum class Reader {
+  program,
+  posix_shell,   // the word is its script
+  other_shell,   // likewise, but of another or an unknown family
+  joining_shell  // the word becomes a part of a script, as after ssh or eval
+};
+
+// One element for each of `words`.
+std::vector<Reader> readers_of(std::span<const std::string> words);
+
+// `none`: no shell reads the place.
+enum class Quoting {
+  none,
+  unquoted,
+  single_quotes,
+  double_quotes,
+  after_backslash_in_double_quotes,
+  unknown
+};
+
+struct Placeholder {
+  std::size_t at = 0;    // in its word
+  std::size_t kind = 0;  // an index into the texts of the placeholders
+  Quoting quoting = Quoting::none;
+  bool follows_exec = false;  // its command has find's -exec or xargs before it, which have a {} of their own
+};
+
+// The placeholders of a word that no known shell reads, in their order. No text of `texts` is empty.
+std::vector<Placeholder> placeholders_in_word(std::string_view word, std::span<const std::string> texts,
+                                              Quoting quoting);
+// The same for the script of a POSIX shell. A comment has none, and neither has the text after a $ or after a
+// backslash outside quotes.
+std::vector<Placeholder> placeholders_in_script(std::string_view script, std::span<const std::string> texts);
+
+// The script's text that gives the shell the bytes of `text` as a part of one word. Precondition: `text` has
+// no NUL, and for Quoting::unknown is_plain_text().
+std::string quoted_for(Quoting quoting, std::string_view text);
+// Whether `text` means only itself to any shell, with or without quotes.
+bool is_plain_text(std::string_view text);
+
+}  // namespace klock

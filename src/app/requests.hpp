@@ -39,6 +39,8 @@ struct RunRequest : LockRequest {
   std::optional<std::string> job = {};     // --job, checked and in its normal spelling
   std::optional<std::string> output = {};  // --output
   std::optional<std::string> item = {};    // the run is this item of `klock each`, and so no job
+  // Only for an item, whose `command` is the whole argv even with -c: that argv for messages and the store.
+  std::vector<std::string> shown_command = {};
   bool dry_run = false;
   bool json = false;  // for the report of --dry-run
 };
@@ -49,7 +51,7 @@ struct CallChoice {
   std::optional<std::string> id;
 };
 
-// `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its `{}`.
+// `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its placeholders.
 struct EachRequest : RunRequest {
   std::optional<std::string> round;  // --once: the key of the items' markers
   std::size_t parallel = 1;          // -P
@@ -57,9 +59,10 @@ struct EachRequest : RunRequest {
   bool changed = false;
   bool clear = false;  // never together with `dry_run`
   std::optional<std::size_t> max_failures = {};
-  std::optional<std::string> output_dir = {};  // never together with `output`
-  bool has_letter_n = false;                   // --nonblock was typed as -n
-  std::optional<CallChoice> drain = {};        // never together with `dry_run` or `clear`
+  std::optional<std::string> output_dir = {};   // never together with `output`
+  std::optional<std::string> placeholder = {};  // -I
+  bool has_double_dash = false;
+  std::optional<CallChoice> drain = {};  // never together with `dry_run` or `clear`
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.
@@ -122,7 +125,7 @@ struct JobsRequest {
   RawValues flags;
   enum class What { table, json, prometheus, names, check, forget } what = What::table;
   std::vector<std::string> patterns;  // empty: all jobs; for `forget`, one name
-  bool failed = false;                // selects only the failed jobs; for `check`, adds them
+  bool failed = false;  // selects only the failed jobs; for `check`, adds them; for `forget`, keeps the job
 };
 
 // `klock pause`, and `klock resume` without `time`.

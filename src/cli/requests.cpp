@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
 
-#include "app/each/list/file_state.hpp"
 #include "cli/completion.hpp"
 #include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"
@@ -40,11 +39,7 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
 Status add_round(const ParsedWords& words, EachRequest& request) {
   request.changed = is_given(words, "changed");
   request.round = value_of(words, "once");
-  if (!request.round) return {};
-  KLOCK_CHECK(check_once_key(*request.round));
-  if (!request.changed || normal_word(*request.round).size() <= k_longest_round_with_version) return {};
-  return usage_error("the --once key leaves no room for a file's version: with --changed it has at most " +
-                     std::to_string(k_longest_round_with_version) + " bytes");
+  return request.round ? check_once_key(*request.round) : Status();
 }
 
 Status add_drain(const ParsedWords& words, EachRequest& request) {
@@ -75,10 +70,17 @@ Status add_item_options(const ParsedWords& words, EachRequest& request) {
     if (request.max_failures == 0U)
       return usage_error("--max-failures: '" + *most + "' is not a number above 0");
   }
-  const std::string parallel = value_of(words, "max-procs").value_or("1");
+  request.placeholder = value_of(words, {}, 'I');
+  if (request.placeholder == "") return usage_error("-I is empty");
+  const GivenOption* procs = find_given(words, "max-procs");
+  if (const GivenOption* const jobs = find_given(words, {}, 'j');
+      jobs != nullptr && (procs == nullptr || jobs > procs))
+    procs = jobs;
+  const std::string parallel = procs != nullptr ? procs->value : "1";
   request.parallel = to_number<std::size_t>(parallel).value_or(0);
   if (request.parallel == 0 || request.parallel > k_most_parallel)
-    return usage_error("-P: '" + parallel + "' is not a number from 1 to " + std::to_string(k_most_parallel));
+    return usage_error(procs->written() + ": '" + parallel + "' is not a number from 1 to " +
+                       std::to_string(k_most_parallel));
   return {};
 }
 
@@ -98,9 +100,7 @@ Status check_command(const std::string& subcommand, const RunRequest& request) {
                        subcommand + " NAME COMMAND'");
   if (!request.shell_command || request.command.empty()) return {};
   if (subcommand == "each")
-    return usage_error(
-        "-c takes the whole shell command as one word: put it in single quotes, "
-        R"(and write "$KLOCK_ITEM" for the item)");
+    return usage_error("-c takes the whole shell command as one word: put it in single quotes");
   std::string all = *request.shell_command;
   for (const std::string& word : request.command) all += " " + word;
   return usage_error("-c takes the whole shell command as one word: klock " + subcommand + " " +
@@ -190,7 +190,12 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   KLOCK_TRY(request, request_for_a_lock<EachRequest>(words));
   request.mode = Mode::shared;
   request.null = is_given(words, "null");
-  request.has_letter_n = is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter;
+  request.has_double_dash = words.has_double_dash;
+  if (is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter &&
+      to_number<std::size_t>(request.name))
+    return usage_error("-n takes no value, so " + request.name +
+                       " would be the batch's name; each command gets one item, so leave out -n " +
+                       request.name + ", and give the batch a name");
   KLOCK_CHECK(add_round(words, request));
   KLOCK_CHECK(add_drain(words, request));
   KLOCK_CHECK(add_item_options(words, request));
@@ -288,7 +293,6 @@ Result<JobsRequest> jobs_request(const ParsedWords& words) {
   using What = JobsRequest::What;
   if (is_given(words, "key")) return usage_error("--key does not apply to jobs");
   JobsRequest request{flags_of(words), What::table, words.operands, is_given(words, "failed")};
-  KLOCK_CHECK(check_not_both(words, "failed", "forget"));
   const char* chosen = nullptr;
   for (const auto& [option, what] : {std::pair("json", What::json),
                                      {"prometheus", What::prometheus},

@@ -57,15 +57,17 @@ constexpr std::string_view k_run_environment =
 
 constexpr std::string_view k_each_notes =
     R"(The items are the lines of standard input. The command gets an item in place of
-each {}, or else as its last argument; with -c, write "$KLOCK_ITEM".
+{}, or else as its last argument. {.} is the item without its extension, {/}
+without its directory, {/.} without both, and {//} is its directory. In the
+string of -c or of sh -c, klock quotes them; -c also has the item as "$1".
 An item that succeeds is marked as done. All calls with the same NAME and store
 share the work, and a later call does only what is left.
-Marks with and without --changed are separate, so give it from the first call.
 
 Exit status:
   0         every item is done, by whichever host; --drain: the calls have ended
   1         --clear has found no mark, or --drain no call
   64, 65    wrong usage, bad list
+  66        --changed: no listed file exists
   69        store unreachable
   75        items are left: busy, paused, drained, changed or missing (-E
             changes it); --drain: a call has not ended within -w

@@ -51,11 +51,10 @@ constexpr std::string_view k_of_batches = "max-procs";  // only `klock each` has
 
 // The first row that applies is used.
 constexpr OptionHabit k_option_habits[] = {
-    {"I, i, replace", k_of_batches, "leave it out, and write {} for the item"},
+    {"i, replace", k_of_batches, "leave it out and write {} for the item, or use -I STR"},
     // The digits are what remains of -n1.
     {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-args, max-lines", k_of_batches,
      "leave out -n N and -L N: each line is one item, and each command gets one item"},
-    {"r, no-run-if-empty", k_of_batches, "leave it out: an empty list runs nothing"},
     {"a, arg-file", k_of_batches, "the list comes from standard input: write <FILE"},
     {"halt, halt-on-error", k_of_batches, "use --max-failures N"},
     {"joblog", k_of_batches,
@@ -63,7 +62,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"resume, resume-failed, retry-failed, retries", k_of_batches,
      "leave it out: the same line again does the items that are not done"},
     {"f, force, redo", k_of_batches, "to do items again, first remove their marks with --clear"},
-    {"j, jobs, parallel, slots", k_of_batches, "use -P N"},
+    {"jobs, parallel, slots", k_of_batches, "use -P N"},
     {"timeout, t", "max-hold", "--wait limits the wait for the lock, --max-hold the time of the command"},
     {"timeout, t, W, try, lock-timeout, wait-timeout, max-wait, semaphoretimeout, semaphore-timeout, st",
      "wait"},

@@ -99,6 +99,7 @@ class ShellAcquisition {
     claim_.for_script = true;
     claim_.who =
         describe_self(request_.maintenance ? "maintenance" : shell_.program(), settings_.message.value);
+    claim_.who.is_reader = claim_.mode == Mode::shared;
     claim_.who.maintenance = request_.maintenance.has_value();
     // The store shows the shell's pid, which is the one that an administrator should look for. A detached
     // hold has none, because it outlives the shell.

@@ -2,7 +2,7 @@
 // `klock each`: a shared run of NAME whose command is the dispatcher of the items (app/each).
 #include "app/each/dispatcher.hpp"
 #include "app/each/drain.hpp"
-#include "app/each/line_warnings.hpp"
+#include "app/each/item_marks.hpp"
 #include "app/each/owed_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
@@ -25,7 +25,9 @@ namespace {
 // What the options say about the command is for the items, which have guards of their own.
 void plan_call(Plan& plan) {
   plan.missing.reset();
-  plan.claims.front().job->is_reader = false;
+  Claim& claim = plan.claims.front();
+  claim.who.is_reader = claim.job->is_reader = false;
+  claim.job->is_call = true;
   plan.command.max_hold = {};
   plan.command.tree = plan.command.bound_forwarded = false;
   plan.command.stop_signal = SIGTERM;
@@ -55,21 +57,28 @@ BatchReport report_of_call(const Run& run) {
           .start_ms = boot_ms(lease.acquired_at)};
 }
 
-// Whoever waits for the name should find the last report, so that is stored before the release if possible.
-// But nobody renews the lease meanwhile, and the release itself may show that the call has failed.
-void end_call(Run& run, Work& work, Reporter& reporter, std::optional<BatchReport> last) {
-  if (last) {
-    last->estimate.reset();
-    last->only_left = !work.has_result;
-  }
+// Whoever waits for the name should find the last reports, so they are stored before the release if possible.
+// But the release itself may show that the call has failed.
+void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std::optional<BatchReport> last) {
+  if (last) last->only_left = !work.has_result;
+  const auto review = [&](auto& failures, auto now_ms) {
+    return review_failures(batch, run.context(), failures, now_ms);
+  };
   const Duration time = time_to_record_work(run, work);
-  const bool is_early =
-      result_of(work.end) != RunResult::succeeded && run.locks->deadline() - BootClock::now() > time * 3 / 2;
-  if (is_early) reporter.finish(last, BootClock::now() + time);
+  const bool has_succeeded = result_of(work.end) == RunResult::succeeded;
+  const bool has_time = !run.locks->first().lost && run.locks->deadline() - BootClock::now() > time * 3 / 2;
+  const bool is_early = has_succeeded || has_time;
+  if (CommandOutcome meanwhile; is_early)
+    renew_during(
+        run, meanwhile,
+        [&] {
+          reporter.finish(last, {review, has_succeeded}, time);
+        },
+        Renewer::WhenAsked::go_on);
   release_locks(run, work);
   report_work(run, work);
-  if (!is_early)
-    reporter.finish(run.outcome.report.exit_status != 0 ? last : std::nullopt, BootClock::now() + time);
+  if (!is_early || (has_succeeded && run.outcome.report.exit_status != 0))
+    reporter.finish(last, {review, false}, time);
 }
 
 Status call_steps(Run& run, Batch& batch) {
@@ -99,7 +108,7 @@ Status call_steps(Run& run, Batch& batch) {
   // A call that leaves items to others has no result.
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0);
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
-  end_call(run, work, reporter, present_report());
+  end_call(run, work, batch, reporter, present_report());
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
   store_owed_marks(run, batch, work.is_signalled);
@@ -108,21 +117,41 @@ Status call_steps(Run& run, Batch& batch) {
   return {};
 }
 
+// Monitoring must not take a batch for healthy whose list is refused every night.
+Result<ExitResult> record_refused_list(const EachRequest& request, const Context& context,
+                                       const Error& error) {
+  if (request.dry_run || request.clear || error.kind == ErrorKind::usage) return Unexpected(error);
+  KLOCK_TRY(signals, SignalReader::open());
+  const RunOutcome outcome = perform_run(request, context, signals, [&](Run& run) -> Status {
+    run.outcome.failed(error, context.fail(request.name, error));
+    KLOCK_TRY(plan, make_plan(request, context));
+    plan_call(run.plan = std::move(plan));
+    record_failed_start(run);
+    return {};
+  });
+  return ExitResult{outcome.report.exit_status};
+}
+
 Result<ExitResult> perform_call(const EachRequest& request, const Context& context) {
+  KLOCK_TRY(line, ItemLine::parse(request, users_shell()));
   if (const Capabilities& store = context.store->capabilities(); store.no_shared)
     return failure(ErrorKind::usage,
                    std::string("each needs a shared lock, which does not go with ") + store.name + ": " +
                        store.no_shared,
                    "use postgres://, redis:// or redis-sentinel:// for that");
-  KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name));
+  KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name, request.null));
   if (request.drain)
     return drain_calls(*request.drain, context, names.batch()).transform([](int status) {
       return ExitResult{status};
     });
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
-  KLOCK_TRY(list, read_list(STDIN_FILENO));
-  KLOCK_TRY(items, split_list(list, request.null));
-  Batch batch{request, std::move(names), std::move(items)};
+  const auto list = read_list(STDIN_FILENO, request.null, [&] {
+    if (speaks_to_terminal(context.say))
+      context.say.tell(about(request.name, "still reading the list", {}, "no item starts before its end"));
+  });
+  auto items = list ? split_list(list->view(), request.null) : Unexpected(list.error());
+  if (!items) return record_refused_list(request, context, items.error());
+  Batch batch{request, std::move(line), std::move(names), *std::move(items)};
   if (request.dry_run) {
     KLOCK_CHECK(print_item_states(batch, context));
     return ExitResult{k_exit_ok};
@@ -148,9 +177,6 @@ int each(const EachRequest& request) {
     settings.once_ttl.value = k_longest_marker_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
-  if (speaks_to_terminal(context->say))
-    for (const auto& [what, hint] : warnings_about_line(request))
-      context->say.tell(about(request.name, what, {}, hint));
   const auto end = perform_call(request, *context);
   if (!end) return context->fail(request.name, end.error());
   context->settings_list.show();

@@ -55,11 +55,11 @@ class ForcedRelease {
  private:
   Result<LockState> choose_lock() {
     KLOCK_TRY(item, item_spelled_as(context_, request_.name, request_.key));
-    is_item_ = item.has_value();
-    KLOCK_TRY(lock,
-              item ? *item : lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key));
+    is_item_ = !item.empty();
+    KLOCK_TRY(lock, is_item_ ? item.front()
+                             : lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key));
     lock_ = std::move(lock);
-    KLOCK_TRY(states, inspect_by_name(context_, lock_, item || request_.key));
+    KLOCK_TRY(states, inspect_by_name(context_, lock_, is_item_ || request_.key));
     if (states.front().lock.key == lock_.key) return std::move(states.front());
     KLOCK_TRY(other, only_one_of(context_, states));
     lock_ = std::move(other);
@@ -110,11 +110,14 @@ class ForcedRelease {
     const std::string what = describe_process(state.waiters.front().who) + " waits, and will start next" +
                              (others == 0 ? "" : ", before " + std::to_string(others) + " more");
     const std::string job =
-        lock_arguments(flock_path(lock_.name).value_or(request_.name), request_.key, "--for 12h");
+        lock_arguments(flock_path(lock_.name).value_or(name_to_offer()), request_.key, "--for 12h");
     const std::string hint =
         "to keep the job from starting, run '" + context_.command("pause", job) + "' first";
     (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, what, store_.describe(), hint));
   }
+
+  // The typed item may have a secret.
+  const std::string& name_to_offer() const { return is_item_ ? lock_.name : request_.name; }
 
   void tell_of_item() const {
     tell("another call may start the item again, unless it is paused",
@@ -202,7 +205,7 @@ class ForcedRelease {
         break;
       case Eviction::changed:
         no(of(holder) + "somebody else holds it now",
-           "look again: " + context_.command("status", lock_arguments(request_.name, request_.key)));
+           "look again: " + context_.command("status", lock_arguments(name_to_offer(), request_.key)));
         break;
       case Eviction::foreign:
         no(of(holder) + "held by another client, which can't be asked to stop",

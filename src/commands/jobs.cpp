@@ -6,11 +6,14 @@
 #include "app/jobs/job_writer.hpp"
 #include "app/reports/batch_lookup.hpp"
 #include "commands/commands.hpp"
+#include "holder/identity.hpp"
+#include "jobs/job_line.hpp"
 #include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
 #include "util/environment.hpp"
 #include "util/exit_status.hpp"
+#include "util/random.hpp"
 #include "util/text/join.hpp"
 
 #include <unistd.h>
@@ -19,6 +22,28 @@
 
 namespace klock {
 namespace {
+
+int tell_of_no_job(const Context& context, const std::string& name) {
+  context.tell(name, "there is no such job", "'" + context.command("jobs") + "' lists them");
+  return k_exit_no;
+}
+
+Result<int> dismiss_failures(const Context& context, const std::string& name) {
+  const KeptConnection connection(*context.store);
+  KLOCK_TRY(job, job_named(context, name, {}));
+  const Facets store = context.store->facets();
+  KLOCK_TRY(stored, store.jobs->read_jobs(job.lock.name, context.deadline(), {}));
+  if (stored.records.empty()) return tell_of_no_job(context, name);
+  if (store.reports != nullptr)
+    KLOCK_CHECK(store.reports->remove_reports({{job.lock, k_report_with_failures}}, context.deadline()));
+  KLOCK_TRY(token, random_hex128());
+  const Claim claim{
+      .lock = job.lock, .token = {token}, .who = describe_self("klock", {}), .job = JobRef{job.lock.name}};
+  KLOCK_CHECK(store.jobs->append_to_job(
+      job.lock.name, shifted_lines(dismissal_line(claim), Milliseconds(stored.now_ms - wall_ms())),
+      context.deadline()));
+  return k_exit_ok;
+}
 
 Result<int> forget_job(const Context& context, const std::string& name) {
   const KeptConnection connection(*context.store);
@@ -29,9 +54,7 @@ Result<int> forget_job(const Context& context, const std::string& name) {
     JobWriter(context, Duration::max())
         .note_pause(job.lock, rest_of_pause(context, job.lock, *state->pause).value_or(k_job_life));
   KLOCK_TRY(was_there, std::move(forgotten));
-  if (was_there) return k_exit_ok;
-  context.tell(name, "there is no such job", "'" + context.command("jobs") + "' lists them");
-  return k_exit_no;
+  return was_there ? k_exit_ok : tell_of_no_job(context, name);
 }
 
 std::string table_of_jobs(const std::vector<JobStatus>& jobs, bool with_output) {
@@ -72,8 +95,10 @@ Result<std::vector<JobStatus>> read_jobs_and_batches(const Context& context, con
   const KeptConnection connection(*context.store);
   KLOCK_TRY(jobs, read_jobs(context, request.patterns));
   if (request.what == JobsRequest::What::names && !request.failed) return jobs;
-  if (const Status added = add_batches(context, jobs); !added)
-    tell_of_unread_reports(context, "jobs", added.error());
+  const Status added = add_batches(context, jobs);
+  // Without the reports, a batch with failed items may look fine.
+  if (request.failed && request.what == JobsRequest::What::check) KLOCK_CHECK(added);
+  if (!added) tell_of_unread_reports(context, "jobs", added.error());
   return jobs;
 }
 
@@ -98,9 +123,10 @@ Result<int> show_jobs(const Context& context, const JobsRequest& request) {
 int jobs(const JobsRequest& request) {
   const auto context = open_context(request.flags, "jobs");
   if (!context) return report_failure(request.flags, "jobs", context.error());
-  const auto status = request.what == JobsRequest::What::forget
-                          ? forget_job(*context, request.patterns.front())
-                          : show_jobs(*context, request);
+  const auto status =
+      request.what == JobsRequest::What::forget
+          ? (request.failed ? dismiss_failures : forget_job)(*context, request.patterns.front())
+          : show_jobs(*context, request);
   return status ? *status : context->fail("jobs", status.error());
 }
 

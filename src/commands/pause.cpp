@@ -11,6 +11,7 @@
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
 #include "util/random.hpp"
+#include "util/text/url_secrets.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <unistd.h>
@@ -83,15 +84,20 @@ class PauseChange {
   }
 
   Result<Selection> select(const std::string& argument) const {
+    // The ? of a URL is no wildcard.
+    const bool may_be_item = !may_be_pattern(argument) || has_url_secret(argument);
     KLOCK_TRY(item,
-              may_be_pattern(argument) ? std::nullopt : item_spelled_as(context_, argument, request_.key));
-    return item ? select_item(argument, *item) : select_jobs(argument);
+              may_be_item ? item_spelled_as(context_, argument, request_.key) : std::vector<LockName>());
+    return item.empty() ? select_jobs(argument) : select_item(argument, item);
   }
 
   // The typed name may be a lock too, which nobody uses just now. So that name is selected as well.
-  Result<Selection> select_item(const std::string& argument, const LockName& item) const {
-    Selection selection{argument, false, {{{item, true}}}};
-    if (!make_lock_name(context_.settings.prefix.value, argument, {})) return selection;
+  Result<Selection> select_item(const std::string& argument, const std::vector<LockName>& item) const {
+    Selection selection{argument, false, {}};
+    for (const LockName& lock : std::span(item).first(resumes() ? item.size() : 1))
+      selection.jobs.push_back({{lock, true}});
+    if (has_url_secret(argument) || !make_lock_name(context_.settings.prefix.value, argument, {}))
+      return selection;
     KLOCK_TRY(named, job_named(context_, argument, {}));
     selection.jobs.push_back({named});
     return selection;

@@ -40,10 +40,13 @@ Result<std::vector<LockState>> inspect_name(const Context& context, const Status
 Result<std::vector<LockState>> inspect_name_or_item(const Context& context, const StatusRequest& request,
                                                     const std::string& name, ListOfLocks& listed) {
   KLOCK_TRY(item, item_spelled_as(context, name, request.key));
-  if (!item) return inspect_name(context, request, name, listed);
-  KLOCK_TRY(state, context.store->inspect(*item, context.deadline(), {}));
+  if (item.empty()) return inspect_name(context, request, name, listed);
+  KLOCK_TRY(state, context.store->inspect(item.front(), context.deadline(), {}));
   if (!state.is_in_use() && has_run(context, normal_word(name)).value_or(false))
     return inspect_name(context, request, name, listed);
+  for (const LockName& earlier : std::span(item).subspan(1))
+    if (!state.pause)
+      state.pause = context.store->inspect(earlier, context.deadline(), {}).value_or(LockState()).pause;
   return std::vector{std::move(state)};
 }
 

@@ -33,6 +33,11 @@ std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
   json.add_unsigned("failed", report.failed);
   json.add_unsigned("listed", report.failures.size());
   json.add_flag("only_left", report.only_left);
+  if (report.is_kept) {
+    json.add_flag("kept", true);
+    json.add_unsigned("unlisted", report.unlisted);
+    json.add_unsigned("most_failed", report.most_failed);
+  }
   if (report.estimate) {
     json.add("end_ms", report.estimate->end_ms + offset_ms);
     json.add("until_ms", report.estimate->until_ms + offset_ms);
@@ -64,17 +69,17 @@ std::optional<Milliseconds> Estimate::remaining_at(std::int64_t now_ms) const {
   return std::max<Milliseconds>(Milliseconds(end_ms - now_ms), std::chrono::seconds(1));
 }
 
-// The batch's name and the round stand only once. What remains of a lock and a key is at most 252 bytes of
-// ASCII, so short enough texts always fit.
+// A lock has at most 200 bytes of ASCII, so short enough texts fit, unless a kept report has many long keys.
 std::string report_text(const BatchReport& report, const LockName& batch, std::int64_t offset_ms) {
-  for (std::size_t longest = k_longest_failure_text;; longest /= 2) {
+  for (std::size_t longest = k_longest_failure_text; longest >= 10; longest /= 2) {
     std::string text = report_head(report, offset_ms);
     for (const ItemFailure& failure : report.failures) {
       JsonWriter json;
       json.add("item", job_field(shortened(failure.item, longest)));
       json.add("cause", job_field(shortened(failure.cause, longest)));
       json.add("lock", failure.lock.substr(batch.name.size() + 1));
-      json.add("version", failure.key.substr(report.round.size()));
+      if (failure.key != report.round) json.add("key", failure.key);
+      if (failure.host != report.host) json.add("host", failure.host, k_longest_report_name);
       json.add("time_ms", failure.time_ms + offset_ms);
       if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
       if (!failure.output_file.empty()) json.add("file", job_field(shortened(failure.output_file, longest)));
@@ -82,6 +87,12 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
     }
     if (text.size() <= k_largest_report) return text;
   }
+  BatchReport shorter = report;
+  const std::size_t dropped = (report.failures.size() + 1) / 2;
+  shorter.failures.erase(shorter.failures.begin(),
+                         shorter.failures.begin() + static_cast<std::ptrdiff_t>(dropped));
+  shorter.unlisted += dropped;
+  return report_text(shorter, batch, offset_ms);
 }
 
 std::optional<BatchReport> parse_report(std::string_view text, const LockName& batch) {
@@ -101,7 +112,10 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
                      .done_here = count("done_here"),
                      .failed_here = count("failed_here"),
                      .failed = count("failed"),
-                     .only_left = head.flag("only_left")};
+                     .only_left = head.flag("only_left"),
+                     .is_kept = head.flag("kept"),
+                     .unlisted = count("unlisted"),
+                     .most_failed = count("most_failed")};
   if (head.has("end_ms")) report.estimate = {report_time(head, "end_ms"), report_time(head, "until_ms")};
   for (std::size_t i = 1; i < lines.size(); ++i) {
     const StoredJson line(lines[i]);
@@ -109,13 +123,14 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
     if (lock.empty()) return std::nullopt;
     report.failures.push_back(
         {job_text(line.text("item")), job_text(line.text("cause")), batch.name + ':' + lock,
-         report.round + line.text("version"), report.host, report_time(line, "time_ms"),
+         line.has("key") ? line.text("key") : report.round + line.text("version"),
+         line.has("host") ? line.text("host") : report.host, report_time(line, "time_ms"),
          shortened(job_text(line.text("output")), k_longest_output), job_text(line.text("file"))});
   }
   const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
                         !report.round.empty() && count("listed") == report.failures.size();
   const bool adds_up = report.done + report.failed <= report.items && report.done_here <= report.done &&
-                       report.failures.size() <= report.failed;
+                       (report.is_kept || report.failures.size() <= report.failed);
   return is_whole && adds_up ? std::optional(std::move(report)) : std::nullopt;
 }
 

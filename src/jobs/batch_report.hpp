@@ -14,8 +14,8 @@ inline constexpr std::size_t k_output_lines = 3;
 inline constexpr std::size_t k_longest_output =
     k_output_lines * (k_longest_output_line + 1) - 1;  // of ItemFailure::output
 
-// A last report has one of two places, according to whether it has failures. So a single write keeps both the
-// newest report and the newest with failures, however the calls race.
+// A last report has one of two places, according to whether it has failures. The former also keeps the
+// failures of earlier calls; see kept_report().
 inline constexpr char k_report_with_failures[] = "failed";
 inline constexpr char k_report_without_failures[] = "other";
 
@@ -50,7 +50,7 @@ struct Estimate {
 struct ItemFailure {
   std::string item, cause;  // may be cut
   std::string lock;         // the name of the item's lock, which begins with that of the batch and a colon
-  std::string key;          // of the item's mark, which begins with the round
+  std::string key;          // of the item's mark
   std::string host;
   std::int64_t time_ms = 0;
   std::string output = {};       // the last lines of the attempt, with --output-dir; "": none
@@ -71,9 +71,13 @@ struct BatchReport {
   bool only_left = false;  // the call has ended with status 75
   std::optional<Estimate> estimate = {};
   std::vector<ItemFailure> failures = {};  // the last k_most_failures of `failed`, the oldest first
+  // `failures` are those of all calls, and outlast a success. Only then do the two numbers count.
+  bool is_kept = false;
+  std::size_t unlisted = 0;     // failures without room in the report
+  std::size_t most_failed = 0;  // a successful call with so many items can end those
 
   bool operator==(const BatchReport&) const = default;
-  std::size_t dropped() const { return failed - failures.size(); }
+  std::size_t dropped() const { return is_kept ? unlisted : failed - failures.size(); }
 };
 
 // Printable ASCII and newlines, at most k_largest_report bytes. `offset_ms` is added to each time.

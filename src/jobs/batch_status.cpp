@@ -43,6 +43,17 @@ std::optional<JobRun> left_call_of(const BatchReport& report, const JobStatus& j
                 .result = std::to_string(report.items - report.done) + " left"};
 }
 
+// The result has the newest first. Of failures with the same time, the earlier one in `failures` is the
+// newer.
+std::vector<ItemFailure> newest_of_each_item(std::vector<ItemFailure> failures) {
+  std::ranges::stable_sort(failures, std::ranges::greater(), &ItemFailure::time_ms);
+  std::set<std::string> seen;
+  std::vector<ItemFailure> distinct;
+  for (ItemFailure& failure : failures)
+    if (seen.insert(failure.lock).second) distinct.push_back(std::move(failure));
+  return distinct;
+}
+
 }  // namespace
 
 std::vector<ReportName> report_names(const LockName& batch, const std::vector<Holder>& holders) {
@@ -69,12 +80,16 @@ BatchReports parse_reports(const LockName& batch, const std::vector<Holder>& hol
 
 // Another call may succeed between the report and the release of a call that fails. The record then has the
 // failure as the last result.
-void drop_outdated(BatchReports& reports, const JobStatus& job) {
-  std::erase_if(reports.last, [&](const BatchReport& report) {
-    const bool is_recent =
-        job.first_start_ms && job.first_start_ms <= report.time_ms && job.last_success_ms < report.time_ms;
-    return !is_recent && !is_of_failed_run(report, job);
-  });
+bool is_outdated(const BatchReport& report, const JobStatus& job, bool has_failures) {
+  const bool outlasts_success = report.is_kept && (has_failures || report.unlisted > 0);
+  const bool is_recent = job.first_start_ms && job.first_start_ms <= report.time_ms &&
+                         (outlasts_success || job.last_success_ms < report.time_ms);
+  return !is_recent && !is_of_failed_run(report, job);
+}
+
+void drop_outdated(BatchReports& reports, const JobStatus& job, bool has_failures) {
+  std::erase_if(reports.last,
+                [&](const BatchReport& report) { return is_outdated(report, job, has_failures); });
 }
 
 std::vector<ItemFailure> distinct_failures(const BatchReports& reports) {
@@ -82,12 +97,24 @@ std::vector<ItemFailure> distinct_failures(const BatchReports& reports) {
   for (const auto* some : {&reports.running, &reports.last})
     for (const BatchReport& report : *some)
       failures.insert(failures.end(), report.failures.rbegin(), report.failures.rend());
-  std::ranges::stable_sort(failures, std::ranges::greater(), &ItemFailure::time_ms);
-  std::set<std::pair<std::string, std::string>> seen;
-  std::vector<ItemFailure> distinct;
-  for (ItemFailure& failure : failures)
-    if (seen.emplace(failure.lock, failure.key).second) distinct.push_back(std::move(failure));
-  return distinct;
+  return newest_of_each_item(std::move(failures));
+}
+
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call, bool has_succeeded,
+                        std::vector<ItemFailure> failures) {
+  BatchReport next = call.failed > 0 ? call : *kept;
+  next.estimate.reset();
+  std::ranges::reverse(failures);
+  failures = newest_of_each_item(std::move(failures));
+  const std::size_t listed = std::min(failures.size(), k_most_failures);
+  next.unlisted = std::max({kept ? kept->dropped() : 0, call.dropped(), failures.size() - listed});
+  next.most_failed = std::max({kept && kept->dropped() > 0 ? std::max(kept->most_failed, kept->failed) : 0,
+                               call.failed, failures.size()});
+  if (has_succeeded && failures.empty() && call.items >= next.most_failed) next.unlisted = 0;
+  next.failures.assign(failures.rend() - static_cast<std::ptrdiff_t>(listed), failures.rend());
+  next.is_kept = listed + next.unlisted > 0;
+  if (!next.is_kept) next.failed = 0;
+  return next;
 }
 
 std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
@@ -101,6 +128,7 @@ std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector
   }
   for (const BatchReport& report : reports.last) {
     dropped = std::max(dropped, report.dropped());
+    batch.has_last_run |= is_of_failed_run(report, job);
     batch.is_mended |=
         is_of_failed_run(report, job) && report.failed_here > 0 && report.dropped() == 0 && failures.empty();
   }

@@ -31,10 +31,11 @@ struct BatchStatus {
   bool is_under_way = false;
   std::map<std::string, std::size_t> done_by_call = {};  // for each running report, by the id of its hold
   std::optional<JobRun> left_call = {};  // the last call, if that has only left items, and so has no result
-  bool is_mended = false;  // items have failed in the job's last run, and all of them have been done since
+  bool is_mended = false;     // items have failed in the job's last run, and all of them have been done since
+  bool has_last_run = false;  // a report is that of the job's last run, which has failed
+  std::string dismissal = {};  // the command that dismisses the failures; only app/reports sets it
 
   bool has_running_report() const { return !done_by_call.empty(); }
-  bool runs_with_failure() const { return is_under_way && failed > 0; }
 };
 
 using Batches = std::map<std::string, BatchStatus>;  // by the keys of their locks
@@ -50,10 +51,19 @@ std::vector<ReportName> report_names(const LockName& batch, const std::vector<Ho
 BatchReports parse_reports(const LockName& batch, const std::vector<Holder>& holders,
                            std::span<const StoredReport> stored);
 
-// Removes the last reports that the job's success has ended, or that `jobs --forget` has missed.
-void drop_outdated(BatchReports& reports, const JobStatus& job);
-// The failures of all reports, the newest first. Of failures with the same lock and key, the newest stays.
+// Whether the job's success has ended this last report, or `jobs --forget` has missed it. `has_failures`: not
+// all of its listed failures are over.
+bool is_outdated(const BatchReport& report, const JobStatus& job, bool has_failures);
+void drop_outdated(BatchReports& reports, const JobStatus& job, bool has_failures);
+
+// The failures of all reports, the newest first. Of the failures of one item, the newest stays.
 std::vector<ItemFailure> distinct_failures(const BatchReports& reports);
+
+// The report that follows `kept` in the place k_report_with_failures. `failures` are those of both reports
+// that are not over. Precondition: `kept` is set, or `call` has a failure.
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call, bool has_succeeded,
+                        std::vector<ItemFailure> failures);
+
 // `failures` are those of distinct_failures() that have no mark by now. nullopt if there is no report.
 std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
                                         const JobStatus& job);

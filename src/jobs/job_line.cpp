@@ -13,6 +13,7 @@ constexpr std::size_t k_longest_job_reason = 40;
 constexpr std::size_t k_most_output_bytes = 1000;
 constexpr std::size_t k_most_output_lines = 10;
 constexpr std::string_view k_output_suffix = ".output";
+constexpr std::string_view k_dismissal_suffix = ".dismissal";
 
 std::optional<Milliseconds> time_in_field(std::string_view field) {
   const auto ms = to_number<std::int64_t>(field);
@@ -38,13 +39,14 @@ std::string fields_from_id(const Event& event, std::string_view reason, bool has
   return event.id + '\t' + job_field(reason) + '\t' + field_of_time(has_expect ? job.expect : std::nullopt) +
          '\t' + job_field(event.who.user) + '\t' + job_field(event.who.host) + '\t' +
          job_field(event.lock.key) + '\t' + (job.is_named ? "N" : "") + (job.is_reader ? "R" : "") +
-         (job.ends_late ? "L" : "") + (event.found_done ? "U" : "");
+         (job.ends_late ? "L" : "") + (event.found_done ? "U" : "") + (job.is_call ? "B" : "");
 }
 
 JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string_view id, bool found_done,
                            std::string_view hold) {
   using Kind = JobLine::Kind;
   if (event == EventKind::waiting && id.ends_with(k_output_suffix)) return Kind::output;
+  if (event == EventKind::waiting && id.ends_with(k_dismissal_suffix)) return Kind::dismissal;
   if (event == EventKind::waiting) return hold.empty() ? Kind::expectation : Kind::start;
   if (event == EventKind::acquired) return Kind::start;
   if (event == EventKind::paused) return Kind::pause;
@@ -76,6 +78,12 @@ std::string expectation_line(const Claim& claim) {
   Event event = event_of(EventKind::waiting, claim);
   event.id += ".expect";
   return fields_before_id(event) + fields_from_id(event, {}, true);
+}
+
+std::string dismissal_line(const Claim& claim) {
+  Event event = event_of(EventKind::waiting, claim);
+  event.id += k_dismissal_suffix;
+  return fields_before_id(event) + fields_from_id(event, {}, false);
 }
 
 std::string joined_line(const Claim& claim, const std::string& hold_id) {
@@ -154,6 +162,7 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
       .file = file,
       .is_named = flags.find('N') != flags.npos,
       .is_reader = flags.find('R') != flags.npos,
+      .is_call = flags.find('B') != flags.npos,
       .ends_late = flags.find('L') != flags.npos};
 }
 

@@ -12,6 +12,7 @@
 //   a start that gets no hold of its own   waiting, with the id "ID.expect"
 //   the start of a joined run              waiting, with the id of the joined hold in `hold`
 //   the output of a run                    waiting, with the id "ID.output", text in `reason`, path in `file`
+//   `jobs --forget --failed`               waiting, with the id "ID.dismissal"
 //   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
 //   a skip by --unless                     released, with no result, and the flag U or a fixed reason
 #pragma once
@@ -39,6 +40,7 @@ std::string job_line_tail(const Event& event);
 
 // These lines have this host's present time. Precondition: Claim::job is set.
 std::string expectation_line(const Claim& claim);
+std::string dismissal_line(const Claim& claim);
 std::string joined_line(const Claim& claim, const std::string& hold_id);
 std::string output_line(const Claim& claim, std::string_view output, std::string_view file = {});
 
@@ -58,6 +60,7 @@ struct JobLine {
     skip,         // the end of a run that --unless has skipped: a success, but not a result
     expectation,  // of a start that gets no hold of its own
     output,       // of the run `output_of`; the text is in `reason`
+    dismissal,    // of the failures before it
     pause         // its length, or 0 at its end, is in `held`
   };
   Kind kind = Kind::start;
@@ -67,7 +70,7 @@ struct JobLine {
   std::optional<Milliseconds> held, expect;
   // Only the starts and ends of one run share an `id`. `hold` is the id of the run's hold.
   std::string_view text, id, hold, output_of, reason, user, host, key, file;
-  bool is_named = false, is_reader = false, ends_late = false;  // see JobRef
+  bool is_named = false, is_reader = false, is_call = false, ends_late = false;  // see JobRef
 
   bool is_start() const { return kind == Kind::start; }
   bool has_result() const { return result != RunResult::none; }

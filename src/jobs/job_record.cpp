@@ -22,7 +22,7 @@ struct JobSummary {
   std::map<std::string_view, std::size_t> outputs;
   std::vector<RunLines> ended, open;  // the newest first
   std::optional<RunLines> success, failure;
-  std::optional<std::size_t> first, last, expect, pause;
+  std::optional<std::size_t> first, last, expect, pause, dismissal, call;
 };
 
 void add_to_run(JobSummary& summary, const std::vector<JobLine>& lines, std::size_t i) {
@@ -36,6 +36,11 @@ JobSummary summarize_job(const std::vector<JobLine>& lines, bool with_readers) {
   JobSummary summary;
   for (std::size_t i = 0; i < lines.size(); ++i) {
     const JobLine& line = lines[i];
+    if (line.kind == JobLine::Kind::dismissal) {
+      summary.dismissal = i;
+      continue;
+    }
+    if (line.is_call) summary.call = i;
     (line.kind == JobLine::Kind::pause ? summary.pause : summary.last) = i;
     if (line.expect) summary.expect = i;
     if (line.kind == JobLine::Kind::pause || (line.is_reader && !with_readers)) continue;
@@ -103,7 +108,8 @@ std::string shortened_job(std::string_view text) {
     std::ranges::for_each(summary.ended, keep);
     std::ranges::for_each(summary.open, keep);
     if (summary.success) keep(*summary.success);
-    for (const auto& line : {summary.first, summary.last, summary.expect, summary.pause}) {
+    for (const auto& line :
+         {summary.first, summary.last, summary.expect, summary.pause, summary.dismissal, summary.call}) {
       if (!line) continue;
       kept.insert(*line);
       // A start must keep its end, or the run would look open.
@@ -146,6 +152,8 @@ JobRecord parse_job(std::string_view text) {
     record.last_success_ms = lines[summary.success->result].at_ms;
     record.success_place = summary.success->place;
   }
+  record.dismissal_place = summary.dismissal;
+  record.is_batch = summary.call.has_value();
   if (summary.first) record.first_start_ms = start_in_line(lines[*summary.first]);
   if (summary.pause) {
     const JobLine& pause = lines[*summary.pause];

@@ -32,7 +32,8 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
                 .first_start_ms = record.first_start_ms,
                 .last_success_ms = record.last_success_ms,
                 .pause = std::move(pause),
-                .runs = record.ended};
+                .runs = record.ended,
+                .is_batch = record.is_batch};
   for (JobRun run : record.open) {
     if (!dead.contains(run.id)) {
       run.held = Milliseconds(std::max<std::int64_t>(now_ms - run.start_ms, 0));
@@ -45,7 +46,8 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
   }
   std::ranges::sort(job.runs, std::ranges::greater(), &JobRun::place);
   if (job.runs.size() > k_runs_of_job) job.runs.resize(k_runs_of_job);
-  job.has_failed = !job.runs.empty() && record.success_place < job.runs.front().place;
+  job.has_failed =
+      !job.runs.empty() && std::max(record.success_place, record.dismissal_place) < job.runs.front().place;
   job.ends_with_success =
       !job.has_failed && record.open.empty() && record.last_success_ms >= record.changed_ms;
   job.state = state_of_job(job, record);

@@ -23,14 +23,15 @@ struct JobStatus {
   std::optional<Pause> pause = {};
   std::vector<JobRun> runs = {};       // the last results, the newest first
   std::optional<JobRun> current = {};  // the oldest run that is under way
-  bool has_failed = false;             // the last result is a failure, and no skip by --unless has followed
+  bool has_failed = false;             // the last result is a failure, and no skip or dismissal has followed
   LockName lock = {};                  // its name is that of the record, and its pause is that of the job
   bool is_pool = false;
+  bool is_batch = false;                  // see JobRecord
   std::vector<Holder> holders = {};       // of `lock`
   std::optional<BatchStatus> batch = {};  // only app/reports sets it
 
   // Whether `jobs --failed` shows the job.
-  bool has_failure() const { return has_failed || (batch && batch->runs_with_failure()); }
+  bool has_failure() const { return has_failed || (batch && batch->failed > 0); }
 };
 
 // `dead` has the ids of the open runs whose holds have ended. Those runs have failed.

@@ -27,6 +27,8 @@ struct MarkerName {
   std::string key;
 };
 
+using BriefMarkers = std::vector<std::optional<BriefMarker>>;  // nullopt: there is no such marker
+
 // The markers of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
 class MarkerStore {
  public:
@@ -35,13 +37,15 @@ class MarkerStore {
   // nullopt: there is no such marker.
   virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                                Instant deadline) = 0;
-  // Whether each of `markers` exists, in their order. A server gets one request for all.
-  virtual Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
-                                               Interrupt interrupt) = 0;
+  // One element for each of `markers`, in their order. A server gets one request for all.
+  virtual Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
+                                            Interrupt interrupt) = 0;
+
   // Checks that a marker can be written, where a hold does not prove that. Errors: refused, system.
   virtual Status prepare_markers() { return {}; }
   // Writes the marker of Claim::once without a hold, unless it exists.
-  virtual Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) = 0;
+  virtual Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
+                            Interrupt interrupt) = 0;
   // Lets those of `markers` last for `keep` from now that have less than k_marker_due left, and are not
   // Marker::is_fixed. Never brings back a marker that is gone.
   virtual Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
@@ -50,7 +54,7 @@ class MarkerStore {
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
   // Removes those of `markers` that exist. A server gets one request for all. After an error, some may be
-  // gone. Precondition: are_marked() has succeeded.
+  // gone. Precondition: read_markers() has succeeded.
   virtual Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) = 0;
 };
 
@@ -131,6 +135,11 @@ class ReportStore {
   // Replaces an earlier report of that name.
   virtual Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
                               Interrupt interrupt) = 0;
+  // Replaces the text `before` by `after` in one step, and durably. "" stands for no report. Returns false if
+  // the report is not `before`. Precondition: read_reports() has succeeded.
+  virtual Result<bool> replace_report(const ReportName& name, const std::string& before,
+                                      const std::string& after, Instant deadline, Interrupt interrupt) = 0;
+
   // Removes those of `names` that exist. After an error, some may be gone.
   virtual Status remove_reports(const std::vector<ReportName>& names, Instant deadline) = 0;
 };

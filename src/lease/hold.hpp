@@ -68,6 +68,7 @@ struct HoldEnd {
   bool succeeded = false;     // whether the statistics count a started command as a success or a failure
   bool write_marker = false;  // marks Claim::once as completed in the same step, if the hold is still ours
   bool found_done = false;    // the check of --unless has found the work done: a success of the job
+  std::string note = {};      // for that marker; see Marker::note
 };
 
 // done: our hold has ended. not_mine: somebody else has the lock. gone: our hold was missing, and no other

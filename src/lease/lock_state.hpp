@@ -83,6 +83,13 @@ struct Marker {
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
   std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
   bool is_fixed = false;                   // see Once::is_fixed
+  std::string note = {};                   // of the work, in ASCII letters, digits, spaces and `@ . -`
+};
+
+// The parts of a Marker that are quick to read.
+struct BriefMarker {
+  std::int64_t since_wall_ms = 0;
+  std::string note = {};
 };
 
 // A marker is extended once less than this is left. So a job that finds it every minute writes once a day.

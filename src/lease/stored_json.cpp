@@ -2,6 +2,7 @@
 #include "lease/stored_json.hpp"
 
 #include "util/fatal.hpp"
+#include "util/text/number.hpp"
 #include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
 
@@ -94,6 +95,7 @@ ProcessInfo StoredJson::person() const {
       text("command"),    text("group"),   flag("has_result"),
       flag("replaceable")};
   who.maintenance = has("maintenance") ? flag("maintenance") : who.pid == 0 && who.program == "maintenance";
+  who.is_reader = flag("reader");
   who.by_pattern = flag("by_pattern") || who.program == "pattern";
   return who;
 }
@@ -105,6 +107,22 @@ StopRequest StoredJson::stop_request(const std::string& prefix) const {
   request.replaces =
       has(replaces.c_str()) ? flag(replaces.c_str()) : is_reason_of_replacement(request.reason);
   return request;
+}
+
+// Within a string each quote has a backslash, so the search finds only members.
+std::string_view quick_member(std::string_view json, std::string_view member) {
+  for (std::size_t at = json.find(member, 1); at != json.npos; at = json.find(member, at + 1)) {
+    const std::string_view rest = json.substr(at + member.size());
+    if (json[at - 1] != '"' || !rest.starts_with("\":")) continue;
+    return rest.starts_with("\":\"") ? rest.substr(3, rest.find('"', 3) - 3) : rest.substr(2);
+  }
+  return {};
+}
+
+BriefMarker brief_marker(std::string_view json) {
+  const auto since_ms = leading_number<std::int64_t>(quick_member(json, "since_ms"));
+  return {since_ms != 0 ? since_ms : leading_number<std::int64_t>(quick_member(json, "since_us")) / 1000,
+          std::string(quick_member(json, "note"))};
 }
 
 JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>(nlohmann::ordered_json::object())) {
@@ -140,6 +158,7 @@ void JsonWriter::add_person(const ProcessInfo& who) {
 void JsonWriter::add_flags(const ProcessInfo& who) {
   if (who.has_result) add_flag("has_result", true);
   if (who.replaceable) add_flag("replaceable", true);
+  if (who.is_reader) add_flag("reader", true);
   if (who.pid == 0) add_flag("maintenance", who.maintenance);  // also if false, or the wording would decide
 }
 

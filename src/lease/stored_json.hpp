@@ -38,6 +38,13 @@ class StoredJson {
   const std::unique_ptr<const nlohmann::json> json_;
 };
 
+// Finds the value of `member` without the parser, which would take most of the time of a batch whose items
+// are done. Returns the text from a number's first digit on, or a string up to its first quote; "" if it is
+// missing.
+std::string_view quick_member(std::string_view json, std::string_view member);
+// Reads the JSON of a marker, as any store writes it.
+BriefMarker brief_marker(std::string_view json);
+
 // Builds one object. The members keep the order in which they were first added, and the text has no spaces
 // between them: some readers only search it. Invalid UTF-8 becomes U+FFFD.
 class JsonWriter {
@@ -51,7 +58,7 @@ class JsonWriter {
   void add_unsigned(const char* member, std::uint64_t value);
   void add_flag(const char* member, bool value);
   void add_person(const ProcessInfo& who);  // user, host, pid, program and by_pattern
-  void add_flags(const ProcessInfo& who);   // has_result, replaceable and maintenance
+  void add_flags(const ProcessInfo& who);   // has_result, replaceable, is_reader and maintenance
   void remove(const char* member);
 
   std::string text() const;

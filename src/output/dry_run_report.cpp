@@ -101,10 +101,10 @@ std::string dry_run_json(const DryRunReport& report) {
                    {"reason", null_unless(!report.forecast.reason.empty(), report.forecast.reason)}});
 }
 
-std::string item_json(std::string_view item, const std::string& name, const char* state,
-                      const std::optional<std::string>& once) {
-  Json object{{"item", item}, {"name", name}, {"state", state}};
-  if (once) object["once"] = text_or_null(*once);
+std::string item_json(const ItemFacts& facts) {
+  Json object{{"item", facts.item}, {"name", facts.name}, {"state", facts.state}};
+  if (!facts.once.empty()) object.update({{"once", facts.once}, {"version", text_or_null(facts.version)}});
+  if (!facts.command.empty()) object["command"] = facts.command;
   std::string line = as_line(object);
   line.pop_back();
   return line;

@@ -48,9 +48,14 @@ struct DryRunReport {
 std::string dry_run_text(const DryRunReport& report);
 std::string dry_run_json(const DryRunReport& report);
 
-// For `klock each`: one element of the array, without a newline. An empty `once` becomes null.
-std::string item_json(std::string_view item, const std::string& name, const char* state,
-                      const std::optional<std::string>& once);
+struct ItemFacts {
+  std::string_view item;
+  std::string name, state;
+  std::string command;                  // "" is left out
+  std::string once = {}, version = {};  // both are left out without `once`; an empty `version` becomes null
+};
+// For `klock each`: one element of the array, without a newline.
+std::string item_json(const ItemFacts& facts);
 // For `klock each --clear`.
 std::string cleared_json(std::size_t cleared, std::size_t items);
 

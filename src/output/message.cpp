@@ -6,6 +6,7 @@
 #include "util/files/file_limit.hpp"
 #include "util/signal_set.hpp"
 #include "util/text/unicode.hpp"
+#include "util/text/url_secrets.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <signal.h>
@@ -59,7 +60,7 @@ void Messenger::explain(const std::string& text) const {
 std::string about(const std::string& name, const std::string& what, const std::string& store,
                   const std::string& hint) {
   constexpr std::size_t k_longest_name_shown = 512;  // an invalid name can have any length
-  std::string text = shortened(name, k_longest_name_shown);
+  std::string text = shortened(masked_urls(name), k_longest_name_shown);
   append_part(text, ": ", what, "");
   append_part(text, " (", store, text.empty() ? "" : ")");
   append_part(text, "; ", hint, "");

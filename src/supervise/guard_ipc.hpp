@@ -40,7 +40,7 @@ class SharedTexts {
 
  private:
   std::atomic<std::size_t> size_{0};
-  std::array<char, 32 * 1024> bytes_;
+  std::array<char, 160 * 1024> bytes_;  // for the longest item of a batch; unused pages cost nothing
 };
 
 // Whom a guard serves: the run that has forked it, nobody, or the run of GuardState::later_run.

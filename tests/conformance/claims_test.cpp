@@ -95,6 +95,38 @@ TEST_P(FullClaimConformance, AWaiterLearnsThatTheWorkHasBeenDone) {
   EXPECT_TRUE(take(*third)) << "the grant went on";
 }
 
+std::vector<bool> existing(MarkerStore& markers, const std::vector<MarkerName>& names) {
+  std::vector<bool> flags;
+  const auto found = markers.read_markers(names, BootClock::now() + std::chrono::seconds(20), {});
+  for (const auto& marker : *found) flags.push_back(marker.has_value());
+  return flags;
+}
+
+TEST_P(FullClaimConformance, AMarkerKeepsItsNoteAndItsTimeWhenItIsExtended) {
+  Claim claim = once("k");
+  claim.who.message = R"(,"note":"other","since_ms":1,)";
+  auto mine = contend(*store_, claim);
+  ASSERT_TRUE(take(*mine));
+  const std::int64_t before_ms = wall_ms();
+  EXPECT_EQ(*mine->release(soon(), {}, {.write_marker = true, .note = "1@2.3 gone"}), Released::done);
+  MarkerStore& markers = **store_->markers();
+  ASSERT_TRUE(markers.add_marker(once("late"), "4@5.6 7", soon(), {}));
+  const std::vector<MarkerName> names{{claim.lock, "k"}, {claim.lock, "late"}};
+  ASSERT_TRUE(markers.extend_markers(names, std::chrono::days(30), soon(), {}));
+  const BriefMarkers found = *markers.read_markers(names, soon(), {});
+  EXPECT_EQ(found.at(0).value().note, "1@2.3 gone");
+  EXPECT_GE(found.at(0).value().since_wall_ms, before_ms);
+  EXPECT_EQ(found.at(1).value().note, "4@5.6 7");
+  EXPECT_EQ(markers.marker(claim.lock, "k", soon())->value().note, "1@2.3 gone");
+}
+
+TEST_P(FullClaimConformance, AClaimThatReplacesAMarkerGetsTheLock) {
+  ASSERT_TRUE((*store_->markers())->add_marker(once("k"), {}, soon(), {}));
+  Claim claim = once("k");
+  claim.once->replaces = true;
+  EXPECT_TRUE(take(*contend(*store_, claim)));
+}
+
 TEST_P(FullClaimConformance, OneRequestFindsTheMarkersOfManyLocksInTheirOrder) {
   auto mine = contend(*store_, once("k"));
   ASSERT_TRUE(take(*mine));
@@ -103,7 +135,7 @@ TEST_P(FullClaimConformance, OneRequestFindsTheMarkersOfManyLocksInTheirOrder) {
                                       {claim_of("b'\\%").lock, "k'\\%"},
                                       {once("k").lock, "k"},
                                       {once("k").lock, "other"}};
-  EXPECT_EQ(*(*store_->markers())->are_marked(asked, soon(), {}), std::vector({false, false, true, false}));
+  EXPECT_EQ(existing(**store_->markers(), asked), std::vector({false, false, true, false}));
 }
 
 TEST_P(FullClaimConformance, OneRequestClearsTheNamedMarkersAndNoOthers) {
@@ -115,9 +147,9 @@ TEST_P(FullClaimConformance, OneRequestClearsTheNamedMarkersAndNoOthers) {
     all.push_back({once(key).lock, key});
   }
   MarkerStore& markers = **store_->markers();
-  ASSERT_EQ(*markers.are_marked(all, soon(), {}), std::vector(3, true));
+  ASSERT_EQ(existing(markers, all), std::vector(3, true));
   EXPECT_TRUE(markers.clear_markers({all[0], {claim_of("z").lock, "c"}, all[1]}, soon()));
-  EXPECT_EQ(*markers.are_marked(all, soon(), {}), std::vector({false, false, true}));
+  EXPECT_EQ(existing(markers, all), std::vector({false, false, true}));
 }
 
 TEST_P(FullClaimConformance, AMarkerExpires) {

@@ -6,6 +6,7 @@
 #include "output/message.hpp"
 #include "util/text/text_field.hpp"
 #include "util/text/unicode.hpp"
+#include "util/text/url_secrets.hpp"
 
 #include <algorithm>
 
@@ -57,7 +58,7 @@ void CallState::add_failure(const Batch& batch, const Schedule& schedule, const 
   ++version_;
 
   const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
-  const std::string quoted = "'" + part(item) + "'";
+  const std::string quoted = "'" + part(masked_urls(item)) + "'";
   put_text(last_failure_, "the last to fail was " + quoted + ": " + part(cause));
   put_text(lines_, with_last_line(lines_.data(), about(batch.request.name,
                                                        quoted + " has failed: " + part(cause), store, {})));
@@ -68,7 +69,7 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   const Progress progress = progress_;
   // Unlike a plain load, this step cannot come before the end of the copying.
   if (version % 2 != 0 || version_.fetch_add(0) != version || !progress.counts) return std::nullopt;
-  report.round = batch.round();
+  report.round = batch.round;
   report.items = batch.items.size();
   report.done = progress.counts->done;
   report.done_here = progress.counts->done_here;
@@ -77,13 +78,16 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   report.estimate = progress.estimate;
   for (const Failure& failure : std::span(progress.failures).first(progress.listed)) {
     const std::string_view item = batch.items.at(failure.position);
-    report.failures.push_back({std::string(item), failure.cause.data(), batch.names.lock_of(item).name,
-                               batch.key_of(item).value_or(report.round), report.host, boot_ms(failure.time),
-                               failure.output.data()});
+    report.failures.push_back({masked_urls(item), failure.cause.data(), batch.names.lock_of(item).name,
+                               batch.round, report.host, boot_ms(failure.time), failure.output.data()});
     if (!batch.stored_directory.empty())
-      report.failures.back().output_file = batch.stored_directory + '/' + output_name_of(item);
+      report.failures.back().output_file = batch.stored_directory + '/' + batch.names.output_name_of(item);
   }
   return report;
+}
+
+void CallState::set_refusal(const std::string& message) {
+  put_text(lines_, "klock: " + message);
 }
 
 std::string CallState::summary() const {
@@ -97,7 +101,7 @@ std::string CallState::summary() const {
 }
 
 std::string CallState::stored_text(const std::string& name) const {
-  if (lines_.front() == '\0') return {};
+  if (last_failure_.front() == '\0') return lines_.data();
   return with_last_line(lines_.data(), about(name, summary(), {}, last_failure_.data()));
 }
 

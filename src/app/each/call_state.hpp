@@ -19,6 +19,9 @@ class CallState {
   void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
                    std::string_view item, const ItemResult& result);
 
+  // For a list that is refused after the marks have been read.
+  void set_refusal(const std::string& message);
+
   // Adds the counts and the failures to `report`, with times in boot_ms(). Any thread may call it. Returns
   // nullopt without counts, and if the dispatcher is in the middle of a change.
   std::optional<BatchReport> complete(BatchReport report, const Batch& batch);
@@ -27,7 +30,7 @@ class CallState {
   // "3 done now, 200 done before or by others, 1 failed, 0 left"; "" without counts.
   std::string summary() const;
   // The last lines about failed items that fit into a job's record, and then a line with the summary and the
-  // last failure; "" if no item has failed.
+  // last failure. If no item has failed, the refusal or "".
   std::string stored_text(const std::string& name) const;
 
  private:

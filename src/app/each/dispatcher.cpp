@@ -2,6 +2,7 @@
 #include "app/each/dispatcher.hpp"
 
 #include "app/each/drain.hpp"
+#include "app/each/item_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/workers.hpp"
 #include "app/locking/overdue.hpp"
@@ -12,6 +13,8 @@
 #include "util/exit_status.hpp"
 #include "util/random.hpp"
 #include "util/text/join.hpp"
+
+#include <set>
 
 namespace klock {
 namespace {
@@ -70,14 +73,18 @@ class Dispatcher {
   Status read_first_marks() {
     keep_connection();
     const Items items = schedule_.items_to_read();
-    KLOCK_TRY(marked, read_marks(batch_, context_, items, interrupt_));
+    KLOCK_TRY(marks, read_all_marks(batch_, context_, items, interrupt_));
+    for (std::size_t i = 0; i < items.size(); ++i) {
+      is_list_known_ |= marks[i].name.has_value();
+      if (marks[i].has_earlier_pause) earlier_paused_.insert(items[i].data());
+    }
     if (can_extend_)
-      if (Status extended = extend_marks(batch_, context_, items, marked, interrupt_); !extended) {
+      if (Status extended = extend_marks(batch_, context_, marks, interrupt_); !extended) {
         if (extended.error().kind == ErrorKind::unreachable) return extended;
         can_extend_ = false;
         tell("the marks could not be extended: " + extended.error().what, {});
       }
-    schedule_.on_marks(marked, BootClock::now());
+    schedule_.on_marks(done_flags(marks), BootClock::now());
     return {};
   }
 
@@ -116,14 +123,19 @@ class Dispatcher {
 
   Status inspect() {
     keep_connection();
-    auto inspection =
-        inspect_items(batch_, context_, schedule_.items_to_inspect(), interrupt_, drain_request_);
+    const Items items = schedule_.items_to_inspect();
+    auto inspection = inspect_items(batch_, context_, items, interrupt_, drain_request_);
     // A user's rights may leave out the key of the request. The step then comes again, without that key.
     if (!inspection && inspection.error().kind == ErrorKind::refused &&
         std::exchange(drain_request_, std::nullopt))
       return {};
     KLOCK_TRY(found, std::move(inspection));
     for (std::size_t i = 0; i < found.states.size(); ++i) {
+      is_list_known_ |= found.has_mark || found.states[i] == ItemState::running;
+      if (found.states[i] == ItemState::pending && earlier_paused_.contains(items[i].data())) {
+        KLOCK_TRY(marks, read_all_marks(batch_, context_, {items[i]}, interrupt_));
+        if (marks.front().has_earlier_pause) found.states[i] = ItemState::paused;
+      }
       // A run joins the hold of its caller.
       if (found.states[i] == ItemState::running && is_among(found.locks[i].holders, callers_))
         found.states[i] = ItemState::pending;
@@ -165,14 +177,14 @@ class Dispatcher {
     const Items items = schedule_.items_to_recount(BootClock::now());
     if (items.empty()) return schedule_.on_recount({}, BootClock::now());
     keep_connection();
-    if (const auto marked = read_marks(batch_, context_, items, interrupt_)) {
-      schedule_.on_recount(*marked, BootClock::now());
+    if (const auto marks = read_new_marks(batch_, context_, items, interrupt_)) {
+      schedule_.on_recount(done_flags(*marks), BootClock::now());
       if (!schedule_.is_recounting())
         schedule_.put_off_recount(connection_->rest(context_.deadline(), interrupt_));
     } else {
       connection_.reset();
       if (is_raised(interrupt_)) return;
-      context_.explain(batch_.request.name, "cannot update its counts: " + marked.error().what);
+      context_.explain(batch_.request.name, "cannot update its counts: " + marks.error().what);
       schedule_.put_off_recount(BootClock::now());
     }
     // A worker that has become idle must not wait for the rest of a long recount.
@@ -269,10 +281,20 @@ class Dispatcher {
          hint);
   }
 
+  int refuse_missing_files() const {
+    const Error error{ErrorKind::no_file,
+                      "no listed file exists, such as " + quoted_item(batch_.items.front()),
+                      "with --changed, list each file by its path from the working directory"};
+    state_.set_refusal(about(batch_.request.name, error, {}));
+    return context_.fail(batch_.request.name, error);
+  }
+
   ExitResult conclude() const {
     if (signal_ != 0) return interruption(signal_);
     if (error_) return {context_.fail(batch_.request.name, *error_)};
     const ItemCounts counts = schedule_.counts();
+    if (batch_.are_all_files_missing() && !is_list_known_ && counts.done == 0 && !pause_ && !drained_by_)
+      return {refuse_missing_files()};
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
     // -E 0 says that left items are no news. But work that was done and has no mark will be repeated.
     const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
@@ -302,6 +324,8 @@ class Dispatcher {
   Backoff outage_pauses_ = k_outage_pauses;
   bool can_mark_ = false;
   bool can_extend_ = true;
+  bool is_list_known_ = false;            // an item has a mark, or was running
+  std::set<const char*> earlier_paused_;  // the items with ItemMark::has_earlier_pause at the start
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
   Items rewritten_;
 

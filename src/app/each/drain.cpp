@@ -18,9 +18,9 @@ namespace {
 
 constexpr Duration k_drain_request_life = std::chrono::days(30);
 
-// The store does not tell a call from another run with -s.
 bool may_be_call(const Holder& holder) {
-  return holder.shares && !holder.in_slot && !holder.cooldown && !holder.id.empty() && holder.who.pid > 0;
+  return holder.shares && !holder.in_slot && !holder.who.is_reader && !holder.cooldown &&
+         !holder.id.empty() && holder.who.pid > 0;
 }
 
 class Drain {
@@ -71,24 +71,37 @@ class Drain {
                        "nothing was drained: a request cannot reach the call of another user, " +
                            describe_process(call.who),
                        "drain that call as its user, and choose each user's call with --id");
-    KLOCK_TRY(markers, context_.store->markers());
-    for (const Holder& call : calls) {
-      const Once request{drain_request(batch_, call.id).key, k_drain_request_life};
-      KLOCK_CHECK(markers->add_marker({.lock = batch_, .token = {}, .once = request, .who = self_},
-                                      context_.deadline(), {}));
-    }
+    for (const Holder& call : calls) KLOCK_CHECK(ask_one(call));
     return {};
+  }
+
+  Status ask_one(const Holder& call) const {
+    KLOCK_TRY(markers, context_.store->markers());
+    const Once request{drain_request(batch_, call.id).key, k_drain_request_life};
+    return markers->add_marker({.lock = batch_, .token = {}, .once = request, .who = self_}, {},
+                               context_.deadline(), {});
+  }
+
+  // A store that has forgotten a hold has forgotten the request too, and the hold may be back before any
+  // poll.
+  void repeat_if_forgotten(const Holder& call) const {
+    const auto found = context_.store->facets().markers->read_markers({drain_request(batch_, call.id)},
+                                                                      context_.deadline(), {});
+    if (found && !found->front()) static_cast<void>(ask_one(call));
   }
 
   Result<int> await_end(HoldWatch& watch) const {
     std::set<std::string> told;
-    const auto tell_wait = [&](const WatchedHold& call) {
+    const auto on_standing = [&](const WatchedHold& call) {
+      repeat_if_forgotten(call.holder);
       if (watch.waited() >= k_quick_hold_wait && speaks_to_terminal(context_.say) &&
           told.insert(call.holder.id).second)
         tell("waiting for the running items of " + describe_process(call.holder.who), {});
     };
     const WaitPolicy policy = wait_policy(context_.settings, BootClock::now());
-    const Status waited = watch.wait(tell_wait, policy.waits_for_store ? Duration::max() : policy.reconnect);
+    watch.await_forgotten_holds();
+    const Status waited =
+        watch.wait(on_standing, policy.waits_for_store ? Duration::max() : policy.reconnect);
     std::vector<MarkerName> spent;
     for (const WatchedHold& call : watch.holds()) {
       if (call.is_over) {

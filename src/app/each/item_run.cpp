@@ -9,46 +9,47 @@
 #include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 #include "util/text/unicode.hpp"
+#include "util/text/url_secrets.hpp"
 
 namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_item_shown = 500;
 
-std::vector<std::string> command_with_item(std::vector<std::string> command, std::string_view item) {
-  bool has_item = false;
-  for (std::string& word : command)
-    for (std::size_t at = word.find("{}"); at != word.npos; at = word.find("{}", at + item.size())) {
-      word.replace(at, 2, item);
-      has_item = true;
-    }
-  if (!has_item) command.emplace_back(item);
-  return command;
-}
-
+// Lacks the argv, which only the worker needs.
 RunRequest request_for_item(const Batch& batch, std::string_view item) {
   RunRequest request;
   request.flags = batch.request.flags;
   request.name = batch.names.lock_of(item).name;
-  request.once = batch.key_of(item);
+  request.once = batch.round;
   request.item = item;
-  request.shell_command = batch.request.shell_command;
-  if (!request.shell_command) request.command = command_with_item(batch.request.command, item);
+  request.shell_command = batch.line.is_item_the_string() ? request.item : batch.request.shell_command;
+  request.shown_command = batch.shown_command_of(item);
   return request;
 }
 
 // The dispatcher does all the waiting. Returns nullopt if the lock is held now.
-Result<std::optional<ItemEnd>> try_item_lock(Run& run) {
-  ItemEnd end = ItemEnd::untried;
+Result<std::optional<ItemResult>> try_item_lock(const Batch& batch, Run& run, std::string_view item) {
+  ItemResult result;
   AcquireOptions options;
   options.adjust_policy = [](WaitPolicy& policy) {
     policy.wait = false;
     policy.is_overdue = nullptr;
   };
-  options.on_busy = [&](const Busy& busy) { end = busy.pause ? ItemEnd::paused : ItemEnd::busy; };
+  options.on_busy = [&](const Busy& busy) { result.end = busy.pause ? ItemEnd::paused : ItemEnd::busy; };
+  options.on_marked = [&](const Marker& mark) {
+    if (batch.is_done_by(item, mark.note, current_file_state))
+      result.end = ItemEnd::skipped;
+    else if (batch.request.changed)
+      result.has_other_version = true;
+    else
+      result =
+          report_failed_item(batch, run.context(), item, "another file of this name was done before",
+                             "to do each new version, give --changed; to do this file, --clear its mark; "
+                             "if only the name counts, give --once done");
+  };
   KLOCK_TRY(acquired, acquire_locks(run, options));
-  if (acquired) return std::nullopt;
-  return run.outcome.report.outcome == Outcome::skipped ? ItemEnd::skipped : end;
+  return acquired ? std::nullopt : std::optional(std::move(result));
 }
 
 // Words a failure as `klock run` would, but in one line. Returns nullopt if the command has succeeded.
@@ -60,7 +61,7 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
     cause = "the command was stopped";
   std::string why = cause;
   std::string hint = broken_pipe_hint(run, end);
-  run.outcome.decide(end, run.settings, run.plan.command.argv[0],
+  run.outcome.decide(end, run.settings, run.request.shown_command.front(),
                      [&](const std::string& what, const std::string& advice) {
                        why = what;
                        hint = advice;
@@ -78,13 +79,10 @@ std::optional<ItemResult> report_item_failure(const Batch& batch, Run& run, cons
 }
 
 ItemResult report_missing_program(const Batch& batch, const Run& run, const Plan::Missing& missing) {
-  std::string hint = missing_program_hint(missing.program, Caller::each);
-  // A line of xargs has no name, so its program becomes the name, and its {} becomes the program.
-  if (!batch.request.shell_command && batch.request.command.front() == "{}")
-    hint = "'" + batch.request.name + "' is the batch's name, and the item is the program" +
-           (hint.empty() ? "" : "; ") + hint;
+  const std::string& program = run.request.shown_command.front();
   ItemResult result = report_failed_item(batch, run.context(), *run.request.item,
-                                         describe_failed_start(missing.program, missing.error), hint);
+                                         describe_failed_start(program, missing.error),
+                                         missing_program_hint(program, Caller::each));
   result.cause = describe_failed_start("the command", missing.error);
   return result;
 }
@@ -101,18 +99,33 @@ ItemResult end_for_file(const Batch& batch, const Context& context, std::string_
                             "with --changed, list only files");
 }
 
-// Returns the state of the item's file if that differs from the state at the start of the call. A network
-// file system may stall for longer than the lease lasts, so see renew_during() for `end`.
-std::optional<FileState> change_of_file(const Batch& batch, Run& run, std::string_view item,
-                                        CommandOutcome& end) {
-  const FileState* const listed = batch.file_of(item);
-  if (listed == nullptr) return std::nullopt;
+// A network file system may stall for longer than the lease lasts, so see renew_during() for `end`.
+FileState file_under_lock(Run& run, std::string_view item, CommandOutcome& end) {
   FileState current;
   renew_during(run, end, [&] { current = current_file_state(item); });
-  return current == *listed ? std::nullopt : std::optional(current);
+  return current;
 }
 
-// For --output-dir. See change_of_file() for `end`.
+// For Once::replaces: removes the mark of another version, which would otherwise count again if that version
+// came back after this one has failed. Returns false if another call has done this version meanwhile.
+Result<bool> remove_other_version(const Batch& batch, Run& run, std::string_view item, CommandOutcome& end) {
+  const Claim& claim = run.plan.claims.front();
+  if (!claim.once->replaces || end.has_stop_request_or_loss()) return true;
+  const Context& context = run.context();
+  const auto remove = [&]() -> Result<bool> {
+    KLOCK_TRY(markers, context.store->markers());
+    const std::vector<MarkerName> name{{claim.lock, batch.round}};
+    KLOCK_TRY(found, markers->read_markers(name, context.deadline(), {}));
+    if (found.front() && batch.is_done_by(item, found.front()->note, current_file_state)) return false;
+    KLOCK_CHECK(markers->clear_markers(name, context.deadline()));
+    return true;
+  };
+  Result<bool> removed;
+  renew_during(run, end, [&] { removed = remove(); });
+  return removed;
+}
+
+// For --output-dir. See file_under_lock() for `end`.
 Status open_item_output(const Batch& batch, Run& run, std::string_view item, CommandOutcome& end) {
   const auto path = batch.output_path_of(item);
   if (!path || end.has_stop_request_or_loss()) return {};
@@ -137,7 +150,7 @@ void watch_disks_of_item(const Batch& batch, Run& run, std::string_view item) {
 std::optional<ItemResult> end_item(const Batch& batch, Run& run, std::string_view item, Work& work) {
   const std::size_t position = batch.position_of(item);
   const bool is_owed = work.earns_mark();
-  if (is_owed) batch.owed->add(position);
+  if (is_owed) batch.owed->add(position, work.note);
   // An item that is a directory is watched only now, as its command may unmount it.
   if (is_owed && run.flush) run.flush->watch_directory(std::string(item));
   flush_work(run, work);
@@ -156,18 +169,29 @@ std::optional<ItemResult> end_item(const Batch& batch, Run& run, std::string_vie
       Error{ErrorKind::unmarked, "the mark of an item is not confirmed, so no further item was started"}};
 }
 
-// Runs the command under the item's lock, and releases the lock.
-Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item) {
-  CommandOutcome before;
-  if (const auto change = change_of_file(batch, run, item, before)) {
-    run.command.reset();
-    run.locks->give_up("the file has changed or is missing");
-    return end_for_file(batch, run.context(), item, *change);
-  }
-  if (const Status opened = open_item_output(batch, run, item, before); !opened) {
-    run.command.reset();
-    run.locks->give_up(opened.error().what);
+// The steps under the lock that may keep the command from starting. Returns nullopt if none does.
+Result<std::optional<ItemResult>> prepare_item(const Batch& batch, Run& run, std::string_view item,
+                                               CommandOutcome& before) {
+  if (const FileState* const listed = batch.file_of(item))
+    if (const FileState file = file_under_lock(run, item, before); file != *listed)
+      return end_for_file(batch, run.context(), item, file);
+  if (const Status opened = open_item_output(batch, run, item, before); !opened)
     return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");
+  KLOCK_TRY(is_pending, remove_other_version(batch, run, item, before));
+  return is_pending ? std::nullopt : std::optional(ItemResult{ItemEnd::skipped});
+}
+
+// Runs the command under the item's lock, and releases the lock. `file` is the item's, before the command.
+Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item, const FileState& file) {
+  CommandOutcome before;
+  if (auto ended = prepare_item(batch, run, item, before); !ended || *ended) {
+    run.command.reset();
+    run.locks->give_up(!ended                              ? ended.error().what
+                       : (*ended)->end == ItemEnd::skipped ? "the work was done meanwhile"
+                       : (*ended)->end == ItemEnd::failed  ? (*ended)->cause
+                                                           : "the file has changed or is missing");
+    KLOCK_TRY(result, std::move(ended));
+    return *std::move(result);
   }
   watch_disks_of_item(batch, run, item);
   // If the command cannot be stopped, the call has warned of that for all items.
@@ -176,17 +200,18 @@ Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view i
   const int asked = work.end.asked_to_end;
   if ((work.end.passed_on != 0 || (asked != 0 && !asks_to_end(asked))) && work.end.stopped == StopCause::none)
     work.end.stopped = StopCause::forced;
+  const bool has_loaded_file = file.is_regular && result_of(work.end) == RunResult::succeeded;
+  const FileState after = has_loaded_file ? file_under_lock(run, item, work.end) : file;
+  work.note = note_of_file(file, after);
   // A command may move or delete the file that it has loaded.
-  const auto change =
-      result_of(work.end) == RunResult::succeeded ? change_of_file(batch, run, item, work.end) : std::nullopt;
-  work.may_mark = !change || change->is_missing();
+  work.may_mark = !batch.request.changed || after == file || after.is_missing();
   if (auto ended = end_item(batch, run, item, work)) return *std::move(ended);
   if (auto failed = report_item_failure(batch, run, work.end)) return *std::move(failed);
   if (work.failure)
     return report_failed_item(batch, run.context(), item, work.failure->what, work.failure->hint.text);
-  if (!change) return report_failed_item(batch, run.context(), item, describe_end(work.end), {});
-  return change->is_regular ? ItemResult{ItemEnd::rewritten}
-                            : end_for_file(batch, run.context(), item, *change);
+  if (after == file || !batch.request.changed)
+    return report_failed_item(batch, run.context(), item, describe_end(work.end), {});
+  return after.is_regular ? ItemResult{ItemEnd::rewritten} : end_for_file(batch, run.context(), item, after);
 }
 
 // Lets the guard serve later items too. In the guard's memory, `run` and `request` stay those of its first
@@ -201,19 +226,47 @@ void plan_later_items(const Batch& batch, Run& run, RunRequest& request, std::st
   };
 }
 
+Status note_start(const Batch& batch, const Run& run) {
+  Claim claim = run.plan.claims.front();
+  claim.once->key = batch.key_of_start();
+  KLOCK_TRY(markers, run.context().store->markers());
+  return markers->add_marker(claim, {}, run.context().deadline(), {});
+}
+
 Result<ItemResult> item_steps(const Batch& batch, Run& run, RunRequest& request, std::string_view item,
-                              WorkerState& worker) {
+                              WorkerState& worker, bool replaces) {
   std::optional<Plan::Missing> missing;
   KLOCK_CHECK(plan_run(run, [&](Plan& plan) { missing.swap(plan.missing); }));
   if (missing) return report_missing_program(batch, run, *missing);
+  run.plan.claims.front().once->replaces = replaces;
   run.plan.output_fd = batch.output_fd;
   run.plan.command.kept_fds = {worker.kept_fd};
   plan_later_items(batch, run, request, item);
+  // Under the lock, these two would need a thread for the lease, and a second connection.
+  const FileState file = batch.request.changed ? *batch.file_of(item) : current_file_state(item);
+  if (batch.request.changed && !replaces) KLOCK_CHECK(note_start(batch, run));
   run.earlier_command = std::move(worker.idle_command);
-  KLOCK_TRY(refusal, try_item_lock(run));
-  if (refusal) return ItemResult{*refusal};
+  KLOCK_TRY(refusal, try_item_lock(batch, run, item));
+  if (refusal) return *std::move(refusal);
   worker.on_acquired();
-  return work_on_item(batch, run, item);
+  return work_on_item(batch, run, item, file);
+}
+
+// See Once::replaces.
+ItemResult attempt_item(const Batch& batch, const Context& context, SignalReader& signals,
+                        std::string_view item, WorkerState& worker, bool replaces) {
+  RunRequest request = request_for_item(batch, item);
+  auto argv = batch.command_of(item);
+  if (!argv) return report_failed_item(batch, context, item, argv.error().what, argv.error().hint.text);
+  request.command = *std::move(argv);
+  Run run{request, context.settings, signals, FallbackPolicy(context)};
+  auto result = item_steps(batch, run, request, item, worker, replaces);
+  if (run.command && run.command->is_guard_idle()) worker.idle_command = std::move(run.command);
+  if (result && result->end == ItemEnd::failed && records_output(context.settings)) {
+    result->output = run.output.last_lines(k_output_lines, k_longest_output_line);
+    if (has_url_secret(item)) result->output = shortened(masked_urls(result->output), k_longest_output);
+  }
+  return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};
 }
 
 }  // namespace
@@ -224,18 +277,14 @@ ItemResult run_item(const Batch& batch, const Context& context, const SignalRead
   if (!reader) return {.error = reader.error()};
   // A signal from before the start is not for this command. The dispatcher knows whether it ends the call.
   if (reader->take()) return {};
-  RunRequest request = request_for_item(batch, item);
-  if (!request.once) return end_for_file(batch, context, item, *batch.file_of(item));
-  Run run{request, context.settings, *reader, FallbackPolicy(context)};
-  auto result = item_steps(batch, run, request, item, worker);
-  if (run.command && run.command->is_guard_idle()) worker.idle_command = std::move(run.command);
-  if (result && result->end == ItemEnd::failed && records_output(context.settings))
-    result->output = run.output.last_lines(k_output_lines, k_longest_output_line);
-  return result ? *std::move(result) : ItemResult{.error = std::move(result).error()};
+  if (const FileState* const file = batch.file_of(item); file != nullptr && !file->is_regular)
+    return end_for_file(batch, context, item, *file);
+  const ItemResult result = attempt_item(batch, context, *reader, item, worker, false);
+  return result.has_other_version ? attempt_item(batch, context, *reader, item, worker, true) : result;
 }
 
 std::string quoted_item(std::string_view item) {
-  return "'" + shortened(item, k_longest_item_shown) + "'";
+  return "'" + shortened(masked_urls(item), k_longest_item_shown) + "'";
 }
 
 std::string with_output_path(const std::string& hint, const Batch& batch, std::string_view item) {

@@ -13,6 +13,7 @@ struct ItemResult {
   std::string cause = {};           // of a failure, without a word of the command
   std::optional<Error> error = {};  // concerns the whole call, and has not been printed
   std::string output = {};          // of a failure with --output-dir: see ItemFailure::output
+  bool has_other_version = false;   // with --changed, its mark has kept the item from its lock
 };
 
 // What a worker keeps from item to item.
@@ -27,7 +28,7 @@ struct WorkerState {
 ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
                     std::string_view item, WorkerState& worker);
 
-// "'in/a.csv'", shortened if it is long.
+// "'in/a.csv'", shortened if it is long, and without the secrets of a URL.
 std::string quoted_item(std::string_view item);
 
 // Adds to `hint` where the output of `item` is, if it has a file of its own.

@@ -15,16 +15,18 @@ namespace klock {
 // Lives in shared memory. Any process of the call may use it, and no function blocks.
 class OwedMarks {
  public:
-  void add(std::size_t position) { replace(0, position + 1); }
-  void remove(std::size_t position) { replace(position + 1, 0); }
-  std::vector<std::size_t> positions() const;
+  void add(std::size_t position, std::string_view note);
+  void remove(std::size_t position);
+  // The positions and the notes. Precondition: the workers have ended.
+  std::vector<std::pair<std::size_t, std::string>> all() const;
 
  private:
-  void replace(std::size_t from, std::size_t to);
+  struct Place {
+    std::atomic<std::size_t> item = 0;  // 0, or 1 + a position in the list
+    std::array<char, 80> note{};
+  };
 
-  // Each is 0, or 1 + a position in the list. There is room for the most workers, and for some that have
-  // died.
-  std::array<std::atomic<std::size_t>, 512> places_{};
+  std::array<Place, 512> places_{};  // for the most workers, and for some that have died
 };
 
 // The error for an item that is done, but has no mark because of `why`.

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/whole_list.hpp"
 
+#include "app/each/item_marks.hpp"
 #include "app/each/item_run.hpp"
 #include "output/dry_run_report.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/join.hpp"
+#include "util/text/shell_word.hpp"
 
 namespace klock {
 namespace {
@@ -27,36 +30,52 @@ Status in_requests(const Batch& batch, const Context& context,
 // Only the items without a mark need an inspection.
 Status append_states(const Batch& batch, const Context& context, const Items& items,
                      std::vector<ItemState>& states) {
-  KLOCK_TRY(marked, read_marks(batch, context, items, {}));
+  KLOCK_TRY(marks, read_all_marks(batch, context, items, {}));
   Items open;
   for (std::size_t i = 0; i < items.size(); ++i)
-    if (!marked[i]) open.push_back(items[i]);
+    if (!marks[i].is_done) open.push_back(items[i]);
   KLOCK_TRY(inspection, open.empty() ? Inspection() : inspect_items(batch, context, open, {}));
   auto next = inspection.states.begin();
-  for (const bool is_marked : marked) states.push_back(is_marked ? ItemState::done : *next++);
+  for (const ItemMark& mark : marks) states.push_back(mark.is_done ? ItemState::done : *next++);
   return {};
 }
 
-// With --changed, the mark of a file that cannot be examined is not even looked for.
-void tell_of_no_marks(const Batch& batch, const Context& context) {
-  const auto error_of = [&](std::string_view item) {
-    return batch.request.changed ? batch.file_of(item)->error : 0;
-  };
-  const auto first = std::ranges::find_if(batch.items, error_of);
-  if (first == batch.items.end())
-    return context.tell(batch.request.name, "no item has a mark to clear",
-                        "give the items, --once and --changed as in the line that did the work");
-  const int error = error_of(*first);
-  const auto count = static_cast<std::size_t>(std::ranges::count(batch.items, error, error_of));
-  const std::string files =
-      count == 1 ? "1 file is missing: " : std::to_string(count) + " files are missing, such as ";
-  context.tell(
-      batch.request.name,
-      "nothing was cleared: " +
-          (error == ENOENT ? files + quoted_item(*first)
-                           : system_failure("cannot examine " + quoted_item(*first), error).error.what),
-      "--changed finds a mark by the version of its file, so use the directory of the line that did the "
-      "work");
+// A word with bytes that a terminal must not get is quoted as $'...', which bash, ksh and zsh read.
+std::string pasteable_word(const std::string& word) {
+  if (terminal_safe(word) == word) return shell_word(word);
+  std::string quoted = "$'";
+  for (const char c : word)
+    quoted +=
+        c >= ' ' && c <= '~' && c != '\'' && c != '\\'
+            ? std::string(1, c)
+            : std::string{'\\', char('0' + ((c >> 6) & 3)), char('0' + ((c >> 3) & 7)), char('0' + (c & 7))};
+  return quoted + '\'';
+}
+
+// "" if the line has no command.
+std::string pasteable_command(const Batch& batch, std::string_view item) {
+  const EachRequest& request = batch.request;
+  if (request.command.empty() && !request.shell_command) return {};
+  auto argv = batch.command_of(item);
+  if (!argv) return "# " + argv.error().what;
+  const bool names_variable =
+      request.shell_command.value_or(join(request.command, " ")).find("KLOCK_ITEM") != std::string::npos;
+  std::ranges::transform(*argv, argv->begin(), pasteable_word);
+  return (names_variable ? "KLOCK_ITEM=" + pasteable_word(std::string(item)) + ' ' : "") + join(*argv, " ");
+}
+
+std::string line_of_item(const Batch& batch, const Context& context, std::string_view item, ItemState state) {
+  const bool is_pending = state != ItemState::done && state != ItemState::running;
+  const char* const word = is_pending ? "pending" : state == ItemState::done ? "done" : "running";
+  const std::string command = is_pending && context.say.verbose() ? pasteable_command(batch, item) : "";
+  if (!batch.request.json)
+    return word + ('\t' + terminal_safe(item)) + (command.empty() ? "" : '\t' + command) + '\n';
+  ItemFacts facts{item, batch.names.lock_of(item).name, word, command};
+  if (const FileState* const file = batch.file_of(item)) {
+    facts.once = batch.round;
+    facts.version = file->is_regular ? file->version() : "";
+  }
+  return item_json(facts);
 }
 
 }  // namespace
@@ -68,15 +87,8 @@ Status print_item_states(const Batch& batch, const Context& context) {
   const bool is_json = batch.request.json;
   std::string text = is_json ? "[" : "";
   for (std::size_t i = 0; i < states.size(); ++i) {
-    const std::string_view item = batch.items[i];
-    const char* const state = states[i] == ItemState::done      ? "done"
-                              : states[i] == ItemState::running ? "running"
-                                                                : "pending";
-    const auto once = batch.request.changed ? std::optional(batch.key_of(item).value_or("")) : std::nullopt;
-    if (is_json)
-      text += (i == 0 ? "\n  " : ",\n  ") + item_json(item, batch.names.lock_of(item).name, state, once);
-    else
-      text += state + ('\t' + terminal_safe(item)) + '\n';
+    if (is_json) text += i == 0 ? "\n  " : ",\n  ";
+    text += line_of_item(batch, context, batch.items[i], states[i]);
     if (text.size() >= k_bytes_per_write) KLOCK_CHECK(write_stdout(std::exchange(text, {})));
   }
   if (is_json) text += states.empty() ? "]\n" : "\n]\n";
@@ -96,7 +108,8 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
                                : "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +
                                      (items == 1 ? " item\n" : " items\n")));
   if (cleared > 0 || items == 0) return k_exit_ok;
-  tell_of_no_marks(batch, context);
+  context.tell(batch.request.name, "no item has a mark to clear",
+               "give the items and --once as in the line that did the work");
   return k_exit_no;
 }
 

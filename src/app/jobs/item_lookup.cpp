@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/jobs/item_lookup.hpp"
 
+#include "app/items/item_name.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/item_name.hpp"
 #include "app/lookup/resolve_name.hpp"
 
 #include <sys/stat.h>
@@ -16,8 +16,6 @@ namespace {
 struct NameWithItem {
   ItemNames names;
   std::string item;
-
-  bool is_encoded() const { return names.is_encoded(item); }
 };
 
 // The longest name of a batch comes first.
@@ -30,33 +28,48 @@ std::vector<NameWithItem> splits_at_colons(const Context& context, const std::st
   return splits;
 }
 
-// Whether somebody holds or waits for a lock of this name. False if it is no valid name, or if this user may
-// not look at the lock.
-Result<bool> is_name_in_use(const Context& context, const std::string& name) {
+// A name that is not valid, or that this user may not look at, is free.
+Result<LockState> state_of_name(const Context& context, const std::string& name) {
   const auto lock = lock_to_inspect(context.settings.prefix.value, name, {});
-  if (!lock) return false;
+  if (!lock) return LockState();
   const auto states = inspect_by_name(context, *lock, false);
   if (!states && states.error().kind != ErrorKind::refused) KLOCK_CHECK(states);
-  return states && states->front().is_in_use();
+  return states ? states->front() : LockState();
+}
+
+// The record of a release up to 0.6.0 does not tell a batch from another job, but a mark or a pause of its
+// item does.
+Result<bool> is_batch_of(const Context& context, const std::string& name, const std::vector<LockName>& item) {
+  KLOCK_TRY(stored, read_records(context, name));
+  const JobRecord record = parse_job(stored.records[name]);
+  MarkerStore* const markers = context.store->facets().markers;
+  if (record.is_batch || !record.first_start_ms || markers == nullptr) return record.is_batch;
+  std::vector<MarkerName> names;
+  for (const LockName& lock : item) names.insert(names.end(), {{lock, "done"}, {lock, k_pause_key}});
+  const auto found = markers->read_markers(names, context.deadline(), {});
+  if (!found && found.error().kind != ErrorKind::refused) KLOCK_CHECK(found);
+  return found && std::ranges::any_of(*found, &std::optional<BriefMarker>::has_value);
 }
 
 }  // namespace
 
-Result<std::optional<LockName>> item_spelled_as(const Context& context, const std::string& argument,
-                                                const std::optional<std::string>& key) {
-  const std::vector<NameWithItem> splits = splits_at_colons(context, argument);
+Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
+                                              const std::optional<std::string>& key) {
+  const std::vector<LockName> none;
   struct stat info {};
-  if (key || std::ranges::all_of(splits, &NameWithItem::is_encoded) || argument.find('*') != argument.npos ||
-      lstat(argument.c_str(), &info) == 0)
-    return std::nullopt;
-  for (const NameWithItem& split : splits) {
-    KLOCK_TRY(is_job, has_run(context, split.names.batch().name));
-    if (!is_job) continue;
-    if (split.is_encoded()) break;
-    KLOCK_TRY(is_in_use, is_name_in_use(context, argument));
-    return is_in_use ? std::nullopt : std::optional(split.names.lock_of(split.item));
+  if (key || argument.find('*') != argument.npos || lstat(argument.c_str(), &info) == 0) return none;
+  for (const NameWithItem& split : splits_at_colons(context, argument)) {
+    const std::string& name = split.names.batch().name;
+    const std::vector<LockName> item = split.names.all_locks_typed_as(split.item);
+    KLOCK_TRY(is_batch, is_batch_of(context, name, item));
+    if (!is_batch) continue;
+    if (item.empty() || item.front().name == argument) return item;
+    KLOCK_TRY(typed, state_of_name(context, argument));
+    // `klock pause` pauses both.
+    KLOCK_TRY(own, typed.pause ? state_of_name(context, item.front().name) : LockState());
+    return typed.is_in_use() || (typed.pause && !own.pause) ? none : item;
   }
-  return std::nullopt;
+  return none;
 }
 
 bool is_item_of_call(const Context& context, const LockState& state) {

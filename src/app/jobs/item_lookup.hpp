@@ -6,13 +6,13 @@
 
 namespace klock {
 
-// Reads `argument` as NAME:ITEM, with the item spelled as in its list, and returns the item's lock. NAME is
-// the longest text before a colon that is a job which has run. Returns nullopt if there is no such job, if
-// `argument` is the name of that lock already, is an existing file, or has a `*`, if a lock of that name is
-// in use, or with a `key`. Makes no request unless the argument has something to encode. Errors: the store's,
-// but a user who may not read the records gets nullopt.
-Result<std::optional<LockName>> item_spelled_as(const Context& context, const std::string& argument,
-                                                const std::optional<std::string>& key);
+// Reads `argument` as NAME:ITEM, with the item spelled as in its list or in its lock's name, and returns
+// ItemNames::all_locks_of() that item. NAME is the longest text before a colon that is a batch. The result is
+// empty if there is no such batch, or with a `key`; and if `argument` has a digest or a `*`, is an existing
+// file, or is another lock that is in use, or is paused without the item. Makes no request for an argument
+// without a colon. Errors: the store's, but a user who may not read the records gets an empty result.
+Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
+                                              const std::optional<std::string>& key);
 
 // Whether the holder of `state` seems to be a worker: its lock is no job, and a call on its host holds the
 // text before one of the colons. False if the store does not tell.

@@ -39,8 +39,8 @@ bool MarkerPatience::take_signals(SignalReader& signals) {
   return has_come;
 }
 
-Status write_late_marker(LockStore& store, const Claim& claim, MarkerPatience& patience, Instant least,
-                         SignalReader& signals) {
+Status write_late_marker(LockStore& store, const Claim& claim, const std::string& note,
+                         MarkerPatience& patience, Instant least, SignalReader& signals) {
   KLOCK_TRY(markers, store.markers());
   const Interrupt interrupt{signals.fd()};
   Status written = failure(ErrorKind::unreachable, "the store has not confirmed it in time");
@@ -48,7 +48,7 @@ Status write_late_marker(LockStore& store, const Claim& claim, MarkerPatience& p
     patience.take_signals(signals);
     const Instant limit = std::max(least, patience.limit());
     if (BootClock::now() >= limit) return written;
-    written = markers->add_marker(claim, std::min(limit, BootClock::now() + k_marker_try), interrupt);
+    written = markers->add_marker(claim, note, std::min(limit, BootClock::now() + k_marker_try), interrupt);
     if (written || (!is_transient(written.error().kind) && !is_raised(interrupt))) return written;
   }
 }
@@ -73,7 +73,7 @@ Status await_late_marker(LockStore& store, const Claim& claim, Instant limit, In
   };
   if (state && std::ranges::any_of(state->holders, is_our_lease)) renew_until(store, claim, end, interrupt);
   sleep_until(end, interrupt);
-  if (!may_be_ours || is_raised(interrupt)) return {};
+  if (!may_be_ours || claim.once->replaces || is_raised(interrupt)) return {};
   // A server that was frozen has granted an attempt of ours from the outage, and a holder looks for no
   // marker.
   KLOCK_TRY(markers, store.markers());

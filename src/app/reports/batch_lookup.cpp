@@ -40,39 +40,20 @@ Result<std::vector<ReportedJob>> read_reports(const Context& context, const std:
   return found;
 }
 
-// Without the right to read the marks, the failures stay as their calls know them.
-Result<std::vector<bool>> marks_of_failures(const Context& context, const std::vector<ReportedJob>& found,
-                                            Interrupt interrupt) {
-  std::vector<MarkerName> markers;
-  for (const auto& [job, reports, failures] : found)
-    for (const ItemFailure& failure : failures)
-      markers.push_back(
-          {{failure.lock, job->lock.key + failure.lock.substr(job->lock.name.size())}, failure.key});
-  std::vector<bool> marked;
-  while (marked.size() < markers.size()) {
-    const auto rest = std::span(markers).subspan(marked.size());
-    const auto some = rest.first(std::min(rest.size(), k_failures_per_request));
-    auto read = context.store->facets().markers->are_marked({some.begin(), some.end()}, context.deadline(),
-                                                            interrupt);
-    if (!read && read.error().kind == ErrorKind::refused) read = std::vector<bool>(some.size());
-    KLOCK_CHECK(read);
-    marked.insert(marked.end(), read->begin(), read->end());
-  }
-  return marked;
-}
-
 Status combine_reports(const Context& context, std::vector<ReportedJob>& found, Interrupt interrupt) {
+  FailuresOfBatches all;
   for (auto& [job, reports, failures] : found) {
-    drop_outdated(reports, *job);
+    drop_outdated(reports, *job, true);
     failures = distinct_failures(reports);
+    all.emplace_back(&job->lock, &failures);
   }
-  KLOCK_TRY(marked, marks_of_failures(context, found, interrupt));
-  auto is_marked = marked.begin();
+  KLOCK_CHECK(drop_marked_failures(context, all, interrupt));
   for (auto& [job, reports, failures] : found) {
-    std::vector<ItemFailure> undone;
-    for (ItemFailure& failure : failures)
-      if (!*is_marked++) undone.push_back(std::move(failure));
-    job->batch = batch_status(reports, std::move(undone), *job);
+    drop_outdated(reports, *job, !failures.empty());
+    job->batch = batch_status(reports, std::move(failures), *job);
+    if (!job->batch || job->batch->failed == 0) continue;
+    job->batch->dismissal = context.command("jobs", lock_arguments(job->lock.name, {}, "--forget --failed"));
+    if (job->state == JobState::ok || job->state == JobState::is_new) job->state = JobState::failed;
   }
   return {};
 }
@@ -91,10 +72,33 @@ Status add_records(const Context& context, const std::vector<ReportedJob>& found
 
 }  // namespace
 
+Status drop_marked_failures(const Context& context, const FailuresOfBatches& batches, Interrupt interrupt) {
+  std::vector<MarkerName> markers;
+  for (const auto& [batch, failures] : batches)
+    for (const ItemFailure& failure : *failures)
+      markers.push_back({{failure.lock, batch->key + failure.lock.substr(batch->name.size())}, failure.key});
+  BriefMarkers marks;
+  while (marks.size() < markers.size()) {
+    const auto rest = std::span(markers).subspan(marks.size());
+    const auto some = rest.first(std::min(rest.size(), k_failures_per_request));
+    auto read = context.store->facets().markers->read_markers({some.begin(), some.end()}, context.deadline(),
+                                                              interrupt);
+    if (!read && read.error().kind == ErrorKind::refused) read = BriefMarkers(some.size());
+    KLOCK_CHECK(read);
+    marks.insert(marks.end(), read->begin(), read->end());
+  }
+  auto next = marks.begin();
+  for (const auto& [batch, failures] : batches)
+    for (ItemFailure& failure : std::exchange(*failures, {}))
+      if (const auto& mark = *next++; !mark || mark->since_wall_ms < failure.time_ms)
+        failures->push_back(std::move(failure));
+  return {};
+}
+
 Status add_batches(const Context& context, std::vector<JobStatus>& jobs) {
   std::vector<JobStatus*> wanted;
   for (JobStatus& job : jobs)
-    if (!job.holders.empty() || !job.ends_with_success) wanted.push_back(&job);
+    if (job.is_batch || !job.holders.empty() || !job.ends_with_success) wanted.push_back(&job);
   KLOCK_TRY(found, read_reports(context, wanted, {}));
   return combine_reports(context, found, {});
 }

@@ -40,7 +40,16 @@ void Reporter::keep_reporting() {
     // Only one thread may use a store.
     const Context context = reopen_context(context_);
     running_place_ = report->id;
-    stored = store(context, report->id, *report, context.deadline(), stopped) ? report : std::nullopt;
+    const KeptConnection connection(*context.store);
+    // The failures must outlast a call that is killed.
+    const bool has_new_failure = report->failed_here != (stored ? stored->failed_here : 0);
+    const bool is_stored =
+        store(context, report->id, *report, context.deadline(), stopped) &&
+        (!has_new_failure ||
+         check(context,
+               keep_failures(context, batch_, *report, {}, context.settings.store_timeout.value, stopped),
+               stopped));
+    stored = is_stored ? report : std::nullopt;
     next = now + k_report_interval;
     renewal = now + k_report_renewal;
   }
@@ -51,12 +60,17 @@ void Reporter::stop() {
   thread_.join();
 }
 
-void Reporter::finish(const std::optional<BatchReport>& last, Instant deadline) {
+void Reporter::finish(std::optional<BatchReport> last, const CallEnd& end, Duration time) {
   stop();
   const KeptConnection connection(*context_.store);
-  if (last)
-    store(context_, last->failed > 0 ? k_report_with_failures : k_report_without_failures, *last, deadline,
-          {});
+  if (last) {
+    last->estimate.reset();
+    const Status kept = keep_failures(context_, batch_, *last, end, time, {});
+    if (!check(context_, kept, {}) && is_transient(kept.error().kind)) return;
+  }
+  const Instant deadline = BootClock::now() + time;
+  if (last && last->failed == 0 && !end.has_succeeded)
+    store(context_, k_report_without_failures, *last, deadline, {});
   if (!running_place_ || BootClock::now() >= deadline) return;
   const auto removed =
       context_.store->facets().reports->remove_reports({{batch_, *running_place_}}, deadline);
@@ -69,8 +83,12 @@ bool Reporter::store(const Context& context, const std::string& place, BatchRepo
     report.time_ms = boot_ms(BootClock::now());
     return report_text(report, batch_, now_ms - report.time_ms);
   };
-  const auto written =
-      context.store->facets().reports->write_report({batch_, place}, text_at, deadline, interrupt);
+  return check(context,
+               context.store->facets().reports->write_report({batch_, place}, text_at, deadline, interrupt),
+               interrupt);
+}
+
+bool Reporter::check(const Context& context, const Status& written, Interrupt interrupt) const {
   if (!written && !is_raised(interrupt))
     context.explain(batch_.as_typed(), "cannot store its report: " + written.error().what);
   return written.has_value();

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "jobs/batch_report.hpp"
+#include "app/reports/kept_failures.hpp"
 #include "util/fd.hpp"
 #include "util/threads/thread.hpp"
 
@@ -21,12 +21,14 @@ class Reporter {
   Reporter(const Context& context, LockName batch, Source source);
   ~Reporter() { stop(); }
 
-  // Stores `last` if there is one, and removes the running report. Blocks until `deadline` at most.
-  void finish(const std::optional<BatchReport>& last, Instant deadline);
+  // Calls keep_failures() with `last`, stores that report unless the call has succeeded, and removes the
+  // running report. Each step gets `time`, and none follows an outage.
+  void finish(std::optional<BatchReport> last, const CallEnd& end, Duration time);
 
  private:
   void keep_reporting();
   void stop();
+  bool check(const Context& context, const Status& written, Interrupt interrupt) const;
   bool store(const Context& context, const std::string& place, BatchReport report, Instant deadline,
              Interrupt interrupt) const;
 

@@ -70,8 +70,9 @@ Result<CommandOptions> make_command_options(const RunRequest& request, const Set
   KLOCK_TRY(signal, stop_signal(settings));
   KLOCK_CHECK(check_kill_after(settings));
   CommandOptions options;
-  KLOCK_TRY(argv, request.once && request.shell_command ? marking_shell_command(*request.shell_command)
-                                                        : command_of(request));
+  KLOCK_TRY(argv, request.once && request.shell_command && !request.item
+                      ? marking_shell_command(*request.shell_command)
+                      : command_of(request));
   options.argv = std::move(argv);
   if (request.unless) options.check = shell_command(*request.unless);
   options.stop_signal = signal;
@@ -109,11 +110,13 @@ void wait_for_setsid(CommandOptions& command) {
     command.argv.insert(command.argv.begin() + 1, "-w");
 }
 
-ProcessInfo describe_holder_of(const Plan& plan, const Settings& settings) {
+ProcessInfo describe_holder_of(const Plan& plan, const RunRequest& request, const Settings& settings) {
+  const std::vector<std::string>& argv = request.item ? request.shown_command : plan.command.argv;
   // A call of `klock each` takes its lock even without a program, and the word in its place may be a secret.
-  ProcessInfo who = describe_self(plan.missing ? "klock" : std::string(base_name(plan.command.argv[0])),
-                                  settings.message.value);
-  if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.command.argv);
+  ProcessInfo who =
+      describe_self(plan.missing ? "klock" : std::string(base_name(argv[0])), settings.message.value);
+  if (settings.record_command.value == RecordCommand::full) who.command = command_line(argv);
+  who.is_reader = request.mode == Mode::shared;
   return who;
 }
 
@@ -136,7 +139,7 @@ Status plan_record(const RunRequest& request, const Settings& settings, Plan& pl
 }  // namespace
 
 std::vector<std::string> command_of(const RunRequest& request) {
-  return request.shell_command ? shell_command(*request.shell_command) : request.command;
+  return request.shell_command && !request.item ? shell_command(*request.shell_command) : request.command;
 }
 
 void replan_claim(Plan& plan, const RunRequest& request, const Settings& settings, Token token) {
@@ -144,8 +147,8 @@ void replan_claim(Plan& plan, const RunRequest& request, const Settings& setting
   claim.lock = *make_lock_name(settings.prefix.value, request.name, {});
   claim.token = std::move(token);
   claim.once = make_once(*request.once, false, settings);
-  if (!request.shell_command) plan.command.argv = request.command;
-  const ProcessInfo who = describe_holder_of(plan, settings);
+  plan.command.argv = request.shown_command;
+  const ProcessInfo who = describe_holder_of(plan, request, settings);
   claim.who.program = who.program;
   claim.who.command = who.command;
 }
@@ -166,7 +169,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   plan.command = std::move(command);
   plan.missing = find(plan.command.argv, plan.command.program);
   if (!plan.missing) plan.missing = find(plan.command.check, plan.command.check_program);
-  const ProcessInfo who = describe_holder_of(plan, settings);
+  const ProcessInfo who = describe_holder_of(plan, request, settings);
   // The statistics count a run once in each group, so only the run's first lock of a group has a result.
   std::set<std::string> groups;
   for (Claim& claim : plan.claims) {

@@ -73,7 +73,8 @@ struct AcquireOptions {
   SelfDeadlockCheck::Purpose purpose = SelfDeadlockCheck::Purpose::run;
   int descriptor = -1;  // a kernel lock outside the store, which the guard is to keep open
   std::function<void(WaitPolicy&)> adjust_policy = {};
-  std::function<void(const Busy&)> on_busy = {};  // prints the message for a busy lock, if set
+  std::function<void(const Busy&)> on_busy = {};      // prints the message for a busy lock, if set
+  std::function<void(const Marker&)> on_marked = {};  // hears of the marker that skips the work, if set
 };
 
 // Forks the guard, and blocks until all locks are held. Returns false if a lock is busy, the work of --once
@@ -93,6 +94,7 @@ struct Work {
   bool is_settled = false;  // the store has confirmed the holds after the command, so no later loss counts
   Status marked = {};       // an error: the work has earned the marker of --once, but that is not confirmed
   std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
+  std::string note = {};                   // for the marker
 
   bool earns_mark() const;  // with --once
 };

@@ -175,6 +175,7 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
     wait.report_busy_lock(*busy);
   } else if (const auto* done = std::get_if<Completed>(&result)) {
     wait.report_skip(*done);
+    if (options.on_marked) options.on_marked(done->marker);
   } else {
     run.outcome.interrupted(report_interruption(run.context(), run.request.name, run.signals));
   }

@@ -82,7 +82,7 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 void record_failed_start(const Run& run) {
   const Claim& claim = run.plan.claims.front();
   std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
-  if (const auto& missing = run.plan.missing; run.request.output)
+  if (const auto& missing = run.plan.missing; run.request.output || claim.job->is_call)
     lines += output_line(
         claim, missing ? text_of_failed_start(missing->error) : "klock: " + run.outcome.report.reason + '\n');
   JobWriter(run.context()).append(claim.job->name, lines);

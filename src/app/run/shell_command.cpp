@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/shell_command.hpp"
 
+#include "app/items/shell_script.hpp"
 #include "config/values/option.hpp"
 #include "supervise/program.hpp"
 #include "util/environment.hpp"
@@ -16,13 +17,6 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_shells_with_pipefail = "bash, rbash, zsh, ksh93, mksh";
-constexpr std::string_view k_other_posix_shells = "sh, dash, ash, ksh, lksh, oksh, pdksh, posh, yash";
-
-// The SHELL of a service account is a program that refuses logins, and would never run the text.
-std::string users_shell() {
-  const std::string shell = variable_text("SHELL");
-  return shell.empty() || has_item("false, true, nologin", base_name(shell)) ? "/bin/sh" : shell;
-}
 
 // False also if the shell cannot be started, which the run then reports.
 bool lacks_pipefail(std::string shell) {
@@ -36,6 +30,12 @@ bool lacks_pipefail(std::string shell) {
 }
 
 }  // namespace
+
+// The SHELL of a service account is a program that refuses logins, and would never run the text.
+std::string users_shell() {
+  const std::string shell = variable_text("SHELL");
+  return shell.empty() || has_item("false, true, nologin", base_name(shell)) ? "/bin/sh" : shell;
+}
 
 std::vector<std::string> shell_command(const std::string& text) {
   return {users_shell(), "-c", text};
@@ -65,9 +65,7 @@ bool has_pipeline(std::string_view text) {
 }
 
 bool needs_pipefail(std::string_view text) {
-  const std::string shell = users_shell();
-  return has_pipeline(text) && (has_item(k_shells_with_pipefail, base_name(shell)) ||
-                                has_item(k_other_posix_shells, base_name(shell)));
+  return has_pipeline(text) && is_posix_shell(users_shell());
 }
 
 Result<std::vector<std::string>> marking_shell_command(const std::string& text) {

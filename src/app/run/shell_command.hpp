@@ -10,7 +10,9 @@
 
 namespace klock {
 
-// The argv that runs `text` with $SHELL, or else /bin/sh.
+// $SHELL, or else /bin/sh.
+std::string users_shell();
+// The argv that runs `text` with that shell.
 std::vector<std::string> shell_command(const std::string& text);
 
 // Whether `text` has a single | outside quotes and comments. Pure.

@@ -49,7 +49,7 @@ std::string shell_syntax_hint(const std::string& word, Caller caller) {
   else if (word.find('=') < word.find('/') && !word.starts_with('-'))
     hint = "to set a variable, write env " + shell_word(word) + " COMMAND, or use -c";
   if (caller == Caller::run || hint.empty()) return hint;
-  return R"(for a shell command use -c, and write "$KLOCK_ITEM" for the item, all in single quotes)";
+  return "for a shell command use -c, as in -c 'load {} >{}.log'";
 }
 
 // Returns the script's #! line without the "#!", or "" if the program is not a script.

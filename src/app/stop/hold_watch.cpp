@@ -7,6 +7,8 @@
 #include "util/backoff.hpp"
 
 #include <algorithm>
+#include <cerrno>
+#include <csignal>
 #include <map>
 
 namespace klock {
@@ -48,7 +50,7 @@ Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standin
       return Unexpected(state.error());
     if (state) update(*state, sent);
     for (const WatchedHold& hold : holds_)
-      if (state && !hold.is_over) on_standing(hold);
+      if (state && !hold.missed_at) on_standing(hold);
     if (is_late || are_all_over()) break;
     // Most stops are over at once, and must not have to log in to a full server again.
     const Instant earliest =
@@ -77,11 +79,26 @@ void HoldWatch::update(const LockState& state, Instant sent) {
       holder = *found;
       holder.id = id;
       hold.seen_at = sent;
-    } else {
-      hold.is_over = true;
-      hold.may_have_expired = holder.expires_in && BootClock::now() >= hold.seen_at + *holder.expires_in;
+      hold.missed_at.reset();
+    } else if (!hold.missed_at) {
+      hold.missed_at = BootClock::now();
+      hold.may_have_expired = holder.expires_in && *hold.missed_at >= hold.seen_at + *holder.expires_in;
     }
   }
+  const auto is_missing = [](const WatchedHold& hold) { return hold.missed_at && !hold.is_over; };
+  if (awaits_forgotten_ && std::ranges::any_of(holds_, is_missing)) read_log();
+  for (WatchedHold& hold : holds_)
+    if (is_missing(hold)) hold.is_over = !awaits_forgotten_ || !may_come_back(hold);
+}
+
+// If the log cannot be read, a missing hold counts as released, as it nearly always is.
+bool HoldWatch::may_come_back(const WatchedHold& hold) const {
+  const Holder& holder = hold.holder;
+  const bool has_run_out = hold.may_have_expired && holder.unrenewed_for();
+  const bool is_dead = is_from_here(holder.who) && kill(holder.who.pid, 0) != 0 && errno == ESRCH;
+  return can_read_log_ && !hold.end && !has_run_out && !is_dead &&
+         BootClock::now() <
+             *hold.missed_at + (holder.ttl ? Duration(*holder.ttl) : context_.settings.ttl.value);
 }
 
 // Whether the hold was gone before the end of its lease, and the log does not show why.
@@ -106,6 +123,7 @@ void HoldWatch::await_log() {
 void HoldWatch::read_log() {
   if (seen_wall_ms_ == INT64_MAX) return;
   const auto page = context_.store->history().events({seen_wall_ms_}, context_.deadline(), {});
+  can_read_log_ = page || is_transient(page.error().kind);
   has_log_ = page && !page->may_be_cut;
   if (!page) return;
   std::map<std::string, WatchedHold*> by_id;

@@ -18,8 +18,9 @@ struct WatchedHold {
   Instant seen_at;  // when the poll that saw `holder` began
   bool is_over = false;
   bool may_have_expired = false;
-  std::optional<Event> end = {};      // the last event since the first poll that has ended the hold
-  std::optional<Event> warning = {};  // from log_incomplete_stop()
+  std::optional<Instant> missed_at = {};  // when a poll first lacked the hold
+  std::optional<Event> end = {};          // the last event since the first poll that has ended the hold
+  std::optional<Event> warning = {};      // from log_incomplete_stop()
 };
 
 // For the thread that uses the store. Each request has --store-timeout.
@@ -28,8 +29,12 @@ class HoldWatch {
   // `seen_at` is a time just before `holders` were read from the store.
   HoldWatch(const Context& context, LockName lock, std::vector<Holder> holders, Instant seen_at);
 
+  // From now on, a hold that is gone without an end in the log is over only after one more lease, because its
+  // holder may take it back.
+  void await_forgotten_holds() { awaits_forgotten_ = true; }
+
   // Blocks until all holds are over, or --wait runs out. After each poll, calls `on_standing` for each hold
-  // that is not over. Errors: the store's; an outage only if it lasts for `longest_outage`, or to the end of
+  // that it has found. Errors: the store's; an outage only if it lasts for `longest_outage`, or to the end of
   // --wait.
   Status wait(const std::function<void(const WatchedHold&)>& on_standing,
               Duration longest_outage = Duration::max());
@@ -43,6 +48,7 @@ class HoldWatch {
 
  private:
   void update(const LockState& state, Instant sent);
+  bool may_come_back(const WatchedHold& hold) const;
   bool has_vanished(const WatchedHold& hold) const;
   void await_log();
   void read_log();
@@ -52,7 +58,9 @@ class HoldWatch {
   const KeptConnection connection_{*context_.store};
   const Instant begun_ = BootClock::now();
   std::int64_t seen_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
-  bool has_log_ = false;                   // the log since then could be read
+  bool awaits_forgotten_ = false;
+  bool can_read_log_ = false;
+  bool has_log_ = false;  // the log since then could be read
   std::vector<WatchedHold> holds_;
 };
 

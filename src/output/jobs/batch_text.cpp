@@ -83,8 +83,12 @@ std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t mos
     lines.push_back(failure_line(failure));
     for (const std::string& written : split_at(below, '\n')) lines.push_back("  " + terminal_safe(written));
   }
-  if (shown > 0 && batch.failed > shown)
-    lines.push_back("and " + std::to_string(batch.failed - shown) + " more failed");
+  if (const std::string others = std::to_string(batch.failed - shown); batch.failed > shown)
+    lines.push_back(shown > 0 ? "and " + others + " more failed"
+                              : others + " failed, but the report had no room for their names");
+  if (batch.failed > 0 && !batch.dismissal.empty())
+    lines.push_back(
+        terminal_safe("a failure stays until its item is done; to dismiss them: " + batch.dismissal));
   return lines;
 }
 

@@ -17,7 +17,8 @@ std::string describe_output_file(const std::string& host, const std::string& pat
 // One line about `failure`, with the lines of its output one after the other.
 std::string failure_line(const ItemFailure& failure);
 
-// The lines for each of the `most` newest failures, and a line with the number of the others.
+// The lines for each of the `most` newest failures, a line with the number of the others, and one
+// that says how to dismiss them.
 std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t most);
 
 // The lines of `klock status` about the batch `name`: its counts, the oldest of its running items, and its

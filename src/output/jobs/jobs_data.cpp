@@ -63,8 +63,7 @@ std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::strin
   });
   gauge("klock_job_late", "1 if the job has had no success within its --expect.",
         [](const JobStatus& job) { return job.state == JobState::late ? "1" : "0"; });
-  gauge("klock_job_failed",
-        "1 if the job's last result is a failure, or an item of its running batch has failed.",
+  gauge("klock_job_failed", "1 if the job's last result is a failure, or its batch has a failed item.",
         [](const JobStatus& job) { return job.has_failed ? "1" : "0"; });
   gauge("klock_job_paused", "1 if the job is paused.",
         [](const JobStatus& job) { return job.pause ? "1" : "0"; });

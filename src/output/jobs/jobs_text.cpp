@@ -101,16 +101,18 @@ std::string place_of_output(const JobStatus& job) {
 }
 
 std::vector<std::string> lines_below_row(const JobStatus& job) {
-  const bool has_failed_items = job.batch && !job.batch->failures.empty();
+  const bool has_failed_items = job.batch && job.batch->failed > 0;
   if (!has_failed_items && job.batch && job.batch->is_mended)
     return {"its failed items have been done since"};
-  std::vector<std::string> lines =
-      has_failed_items ? failure_lines(*job.batch, k_most_failures) : output_lines(job);
+  std::vector<std::string> lines;
+  if (!has_failed_items || !(job.batch->has_last_run || job.batch->is_under_way)) lines = output_lines(job);
   if (std::string place = place_of_output(job); !place.empty()) lines.push_back(std::move(place));
+  if (has_failed_items)
+    std::ranges::move(failure_lines(*job.batch, k_most_failures), std::back_inserter(lines));
   return lines;
 }
 
-// The end of the alert for a batch that is under way.
+// The end of the alert for a batch with failed items.
 std::string failed_items_of(const BatchStatus& batch) {
   const std::string text =
       std::to_string(batch.failed) + (batch.failed == 1 ? " item has" : " items have") + " failed";
@@ -174,7 +176,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
       last += (last.empty() ? "started " : "; started again ") + describe_job_run(*job.current);
     if (const auto output = output_lines(job); !output.empty())
       last += (job.current ? "; the failed run wrote: " : ": ") + output.back();
-    else if (job.batch && job.batch->runs_with_failure())
+    else if (job.batch && job.batch->failed > 0)
       last += (last.empty() ? "" : "; ") + failed_items_of(*job.batch);
     if (const std::string place = place_of_output(job); !place.empty()) last += "; " + place;
     text += about(job.name, what, store, last) + "\n";

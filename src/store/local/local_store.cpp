@@ -80,13 +80,13 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
   }
-  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
-    return markers_.are_marked(markers);
+  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
+    return markers_.read(markers);
   }
   Status prepare_markers() override { return markers_.try_writing(); }
-  Status add_marker(const Claim& claim, Instant, Interrupt) override {
+  Status add_marker(const Claim& claim, const std::string& note, Instant, Interrupt) override {
     KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
-    return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who);
+    return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.in_series);
   }
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant, Interrupt) override {
     return markers_.extend(markers, keep);
@@ -96,6 +96,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status clear_markers(const std::vector<MarkerName>& markers, Instant) override {
     for (const auto& [lock, key] : markers) KLOCK_CHECK(markers_.clear(lock.key, key));
+    markers_.flush_directory();
     return {};
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,

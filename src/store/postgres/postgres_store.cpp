@@ -88,12 +88,13 @@ class Store final : public LockStore,
                                        Instant deadline) override {
     return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
   }
-  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
-                                       Interrupt interrupt) override {
+  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
+                                    Interrupt interrupt) override {
     return done(find_markers(database(), markers, {deadline, interrupt}));
   }
-  Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override {
-    const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim); };
+  Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
+                    Interrupt interrupt) override {
+    const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim, note); };
     rules::Tries tries;
     return done(rules::transact(backend_, {.key = claim.lock.key, .once = claim.once->key, .is_urgent = true},
                                 decide, {deadline, interrupt}, tries));
@@ -147,6 +148,10 @@ class Store final : public LockStore,
   Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
                       Interrupt interrupt) override {
     return done(write_report_row(database(), name, text_at, {deadline, interrupt}));
+  }
+  Result<bool> replace_report(const ReportName& name, const std::string& before, const std::string& after,
+                              Instant deadline, Interrupt interrupt) override {
+    return done(replace_report_row(database(), name, before, after, {deadline, interrupt}));
   }
   Status remove_reports(const std::vector<ReportName>& names, Instant deadline) override {
     return done(delete_report_rows(database(), names, {deadline}));

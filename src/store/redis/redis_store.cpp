@@ -3,6 +3,7 @@
 
 #include "jobs/job_record.hpp"
 #include "lease/name.hpp"
+#include "lease/stored_json.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
 #include "store/redis/doctor/doctor.hpp"
@@ -66,9 +67,10 @@ class Store final : public LockStore,
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
-  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers, Instant deadline,
-                                       Interrupt interrupt) override;
-  Status add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) override;
+  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
+                                    Interrupt interrupt) override;
+  Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
+                    Interrupt interrupt) override;
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
                         Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
@@ -96,6 +98,8 @@ class Store final : public LockStore,
   }
   Status write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
                       Interrupt interrupt) override;
+  Result<bool> replace_report(const ReportName& name, const std::string& before, const std::string& after,
+                              Instant deadline, Interrupt interrupt) override;
   Status remove_reports(const std::vector<ReportName>& names, Instant deadline) override {
     return clear_markers(as_markers(names), deadline);
   }
@@ -201,11 +205,12 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
 
 // Both a user who may only lock and a user who may only look have the right to GET. Unlike PTTL and EXISTS,
 // GET counts as a use of the key, so a server that evicts keys prefers others.
-Result<std::vector<bool>> Store::are_marked(const std::vector<MarkerName>& markers, Instant deadline,
-                                            Interrupt interrupt) {
+Result<BriefMarkers> Store::read_markers(const std::vector<MarkerName>& markers, Instant deadline,
+                                         Interrupt interrupt) {
   KLOCK_TRY(replies, plain(new_reader().send_for_markers("GET", markers, deadline, interrupt)));
-  std::vector<bool> marked;
-  for (const Reply& reply : replies) marked.push_back(reply.type != Reply::Type::nil);
+  BriefMarkers marked;
+  for (const Reply& reply : replies)
+    marked.push_back(reply.type == Reply::Type::nil ? std::nullopt : std::optional(brief_marker(reply.text)));
   return marked;
 }
 
@@ -214,12 +219,13 @@ Status Store::clear_markers(const std::vector<MarkerName>& markers, Instant dead
   return {};
 }
 
-Status Store::add_marker(const Claim& claim, Instant deadline, Interrupt interrupt) {
+Status Store::add_marker(const Claim& claim, const std::string& note, Instant deadline, Interrupt interrupt) {
   const std::string once = once_key(claim.lock.key, claim.once->key);
   const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
-  Client client(topology_, once, {}, RoleCheck{});
-  KLOCK_CHECK(plain(client.command(
-      {"SET", once, marker_json(claim.who, claim.once->is_fixed), "PX", keep, "NX"}, deadline, interrupt)));
+  Client client(topology_, once, {}, RoleCheck{}, idle_);
+  KLOCK_CHECK(plain(
+      client.command({"SET", once, marker_json(claim.who, claim.once->is_fixed, note), "PX", keep, "NX"},
+                     deadline, interrupt)));
   return {};
 }
 
@@ -252,7 +258,7 @@ Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time,
   const std::int64_t ms = std::chrono::ceil<Milliseconds>(time).count();
   KLOCK_CHECK(
       plain(Client(topology_, key, {}, RoleCheck{})
-                .command({"SET", key, marker_json(who, false, wall_ms() + ms), "PX", std::to_string(ms)},
+                .command({"SET", key, marker_json(who, false, {}, wall_ms() + ms), "PX", std::to_string(ms)},
                          deadline, {})));
   return {};
 }
@@ -266,6 +272,16 @@ Status Store::write_report(const ReportName& name, const TextAt& text_at, Instan
   KLOCK_CHECK(
       plain(client.command({"SET", key, text_at(milliseconds_of(time)), "PX", life}, deadline, interrupt)));
   return {};
+}
+
+Result<bool> Store::replace_report(const ReportName& name, const std::string& before,
+                                   const std::string& after, Instant deadline, Interrupt interrupt) {
+  const std::string key = once_key(name.batch.key, name.as_marker().key);
+  const std::string life = std::to_string(report_life(name.place)->count());
+  const scripts::ReplaceReport arguments{.before = before, .after = after, .life = life};
+  Client client(topology_, key, {}, RoleCheck{}, idle_);
+  KLOCK_TRY(reply, plain(client.call(script_call(arguments, {key}), deadline, interrupt)));
+  return reply.integer == 1;
 }
 
 Result<StoredJobs> Store::read_jobs(const std::string& name, Instant deadline, Interrupt interrupt) {

@@ -51,7 +51,7 @@ class AttemptRule {
     }
     take_ticket(own);
     if (own != nullptr && own->occupies()) return busy({}, k_look);
-    if (auto marker = marker_of(record_)) {
+    if (auto marker = marker_of(record_); marker && !claim_.once->replaces) {
       give_up(EventKind::skipped);
       return Completed{*std::move(marker)};
     }

@@ -73,6 +73,7 @@ struct StoredMarker {
   Time since{};
   Time expires{};
   bool is_fixed = false;  // see Once::is_fixed
+  std::string note = {};  // see Marker::note
 };
 
 // One snapshot of a lock.

@@ -113,12 +113,13 @@ std::string marker_text(const StoredMarker& marker) {
   json.add("since_us", marker.since.count());
   add_process_info(json, marker.who);
   if (marker.is_fixed) json.add_flag("fixed", true);
+  if (!marker.note.empty()) json.add("note", marker.note);
   return json.ascii_text();
 }
 
 StoredMarker parse_marker(std::string_view text) {
   const StoredJson json(text);
-  return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed")};
+  return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed"), json.text("note")};
 }
 
 }  // namespace klock::rules

@@ -30,8 +30,8 @@ void leave_to_joined(Draft& draft, const Entry& hold) {
   left.expires = draft.now();
 }
 
-StoredMarker marker_for(const Claim& claim, Time now) {
-  return {claim.once->key, claim.who, now, now + as_time(claim.once->keep), claim.once->is_fixed};
+StoredMarker marker_for(const Claim& claim, const std::string& note, Time now) {
+  return {claim.once->key, claim.who, now, now + as_time(claim.once->keep), claim.once->is_fixed, note};
 }
 
 class ReleaseRule {
@@ -68,7 +68,7 @@ class ReleaseRule {
  private:
   void mark() {
     if (!end_.write_marker || !claim_.once) return;
-    draft_.set_marker(marker_for(claim_, draft_.now()));
+    draft_.set_marker(marker_for(claim_, end_.note, draft_.now()));
   }
 
   EventKind kind_of_end(const Entry& hold) const {
@@ -176,10 +176,10 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
 }
 
 // A marker that exists is written again, because only a write proves that it survives a failover.
-Change add_marker(const Record& record, const Claim& claim) {
+Change add_marker(const Record& record, const Claim& claim, const std::string& note) {
   Draft draft(record);
   draft.sweep();
-  draft.set_marker(marker_of(record) ? *record.marker : marker_for(claim, record.now));
+  draft.set_marker(marker_of(record) ? *record.marker : marker_for(claim, note, record.now));
   return draft.finish(true);
 }
 

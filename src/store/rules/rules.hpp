@@ -67,7 +67,7 @@ Decision<std::vector<Eviction>> evict(const Record& record, const EvictionReques
                                       std::span<const Holder> holders);
 
 // See MarkerStore::add_marker(). The record must have that marker, if it is stored.
-Change add_marker(const Record& record, const Claim& claim);
+Change add_marker(const Record& record, const Claim& claim, const std::string& note);
 
 // Only removes what has expired, and logs it, as each of the functions above does first.
 Change sweep(const Record& record);

@@ -14,7 +14,8 @@ std::optional<Marker> unless_expired(const std::optional<StoredMarker>& stored, 
                 in_ms(stored->since).count(),
                 in_ms(stored->expires - now),
                 in_ms(stored->expires).count(),
-                stored->is_fixed};
+                stored->is_fixed,
+                stored->note};
 }
 
 }  // namespace

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """The recipes of klock-cookbook(7) that steer a batch. The tests send the signals and start the commands that systemd and Slurm would."""
+import os
 import pathlib
 import shlex
+import shutil
 import signal
 
 import pytest
@@ -34,6 +36,35 @@ def finish_items_of_drained_call(kitchen, draining):
 
 def done_items(kitchen, name, items):
     return [line[-1] for line in kitchen.shell(f"klock each --dry-run {name} <{items}").out.splitlines() if line.startswith("done")]
+
+
+@pytest.mark.parametrize("failures, status, pauses", [(0, 0, ["0"]), (2, 0, ["0", "60", "600"]), (3, 123, ["0", "60", "600"])])
+def test_the_loop_tries_only_the_failed_item_again_and_ends_with_the_last_status(kitchen, failures, status, pauses):
+    (script,) = blocks("Retry failed items")
+    kitchen.program("sleep", 'echo "$1"')
+    kitchen.logs("fill", f'test "$1" != c || test "$(grep -c "fill c" {kitchen.log})" -gt {failures}')
+    done = kitchen.shell(script)
+    assert (done.status, done.out.split(), len(kitchen.logged())) == (status, pauses, 11 + len(pauses))
+    assert not kitchen.left_out("Retry failed items")
+
+
+def test_a_file_that_is_reported_twice_is_loaded_once(kitchen):
+    (script,) = blocks("Load files as they arrive")
+    kitchen.logs("load-orders")
+    folder = pathlib.Path(kitchen.klock.directory, "in")
+    folder.mkdir()
+    first = folder / "a b.csv"
+    first.write_text("1")
+    kitchen.program("inotifywait", f'echo $$ >watcher; exec {shutil.which("inotifywait")} "$@"')
+    loop = kitchen.start("sh", "-c", script)
+    wait_until(lambda: first.open("a").close() or kitchen.logged(), what="inotifywait is watching")
+    first.open("a").close()
+    (folder.parent / "upload").write_text("2")
+    (folder.parent / "upload").rename(folder / "c.csv")
+    wait_until(lambda: "load-orders in/c.csv" in kitchen.logged(), timeout=30, what="the second file")
+    os.kill(int((folder.parent / "watcher").read_text()), signal.SIGTERM)
+    assert loop.wait() == 0 and kitchen.logged() == ["load-orders in/a b.csv", "load-orders in/c.csv"]
+    assert not kitchen.left_out("Load files as they arrive")
 
 
 def test_a_host_reboots_when_its_items_are_done_or_it_is_idle_but_not_after_an_error(kitchen):

@@ -36,7 +36,7 @@ def effects(kitchen, line, folder):
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 11
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 6
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
@@ -53,6 +53,19 @@ def test_the_pipeline_of_the_table_fails_for_a_broken_file(kitchen):
     (line,) = [ours for _, ours in EQUIVALENTS if "|" in ours]
     kitchen.program("psql", "cat")
     assert kitchen.shell("echo text >a.gz; echo a.gz >list; " + line).status == 123
+
+
+def test_each_picture_and_each_database_gets_a_file_of_its_own(kitchen):
+    kitchen.program("convert", 'cp "$1" "$2"')
+    kitchen.program("pg_dump", 'echo "$1"')
+    done = kitchen.shell("mkdir backup; touch 'a b.png'; echo 'my app' >databases; " + example("webp") + "ls *.webp; zcat 'backup/my app.gz'")
+    assert (done.status, done.out, done.err) == (0, "a b.webp\nmy app\n", "")
+
+
+def test_the_table_of_placeholders_is_true(kitchen):
+    rows = re.findall(r"^\| `(\{.*\})` \| .* \| `(.*)` \|$", TEXT, re.M)
+    assert len(rows) == 5
+    assert kitchen.shell("echo in/a.tar.gz | klock each n echo " + " ".join(row[0] for row in rows)).out.split() == [row[1] for row in rows]
 
 
 def test_the_nightly_list_is_due_once_on_each_day(kitchen):
@@ -76,9 +89,10 @@ def test_the_migration_ends_at_the_first_failed_tenant(kitchen):
 
 
 def test_after_the_adoption_of_changed_only_new_and_changed_files_are_loaded(kitchen):
-    text = PAGE.with_name("klock-upgrading.7.md").read_text().partition("## FROM 0.4.0")[2]
+    text = PAGE.with_name("klock-upgrading.7.md").read_text().partition("### Batches")[2]
     listing, marking = BLOCK.findall(text)[:2]
     kitchen.program(pathlib.Path(kitchen.klock.directory, "load.sh"), 'echo "$1"')
-    assert kitchen.shell("mkdir in; touch -d @1 'in/Orders March.csv' in/corrected.csv; " + example("-P 4 import")).status == 0
-    done = kitchen.shell(f"touch -d @2 in/corrected.csv in/new.csv; {listing} sed -i /corrected/d loaded; {marking} {example('-mmin')}")
+    # Like the marks of earlier releases, those of names without a file have no note.
+    assert kitchen.shell("printf '%s\\n' 'in/Orders March.csv' in/corrected.csv | klock each import true").status == 0
+    done = kitchen.shell(f"mkdir in; touch -d @2 'in/Orders March.csv' in/corrected.csv in/new.csv; {listing} sed -i /corrected/d loaded; {marking} {example('-mmin')}")
     assert (done.status, sorted(done.out.split())) == (0, ["in/corrected.csv", "in/new.csv"])

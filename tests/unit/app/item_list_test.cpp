@@ -26,7 +26,9 @@ TEST(ItemList, LineEndsByteOrderMarksEmptyLinesAndRepetitionsMakeNoDifference) {
   for (unsigned seed = 0; seed < 2000; ++seed) {
     std::mt19937 random(seed);
     auto items = random_items(random, "ab \t'\"\\#{}\xff\xef\xbb");
-    std::erase_if(items, [](const std::string& item) { return item.find_first_not_of(" \t") == item.npos; });
+    std::erase_if(items, [](const std::string& item) {
+      return item.find_first_not_of(" \t") == item.npos || item.starts_with(' ');
+    });
     std::string text;
     const auto add_line = [&](const std::string& line) {
       if (random() % 4 == 0) text += "\xEF\xBB\xBF";
@@ -53,6 +55,14 @@ TEST(ItemList, WithNullItemsKeepEveryOtherByte) {
   }
 }
 
+TEST(ItemList, OfSeveralSpellingsOfAnItemTheFirstStaysAsItIsListed) {
+  EXPECT_EQ(*split_list("  7\n7\n./a\na\nx://u:1@h\nx://u:2@h\n", false), (Items{"  7", "./a", "x://u:1@h"}));
+  EXPECT_EQ(*split_list(" 7\0./7\0"
+                        "7\0"sv,
+                        true),
+            (Items{" 7", "./7"}));
+}
+
 TEST(ItemList, Utf16AndBareCarriageReturnsAreRefused) {
   EXPECT_EQ(split_list("\xff\xfex\0\n\0"sv, false).error().what, "the list contains a NUL byte");
   EXPECT_EQ(split_list("a\rb\r", false).error().kind, ErrorKind::bad_input);
@@ -62,15 +72,14 @@ TEST(ItemList, Utf16AndBareCarriageReturnsAreRefused) {
 TEST(ItemList, AnItemIsRefusedOnlyAboveItsLimit) {
   const std::string longest(k_longest_item, 'x');
   EXPECT_TRUE(split_list("\xEF\xBB\xBF" + longest + "\r\n", false));
-  EXPECT_EQ(split_list("a\n\nx" + longest, false).error().what,
-            "line 3 of the list is longer than 4,096 bytes");
+  EXPECT_EQ(split_list("a\n\nx" + longest, false).error().what, "line 3 of the list is longer than 100 KiB");
 }
 
 TEST(ItemList, OnlyDistinctItemsCountTowardsTheLimit) {
   std::string text;
   for (std::size_t i = 0; i < k_most_list_items; ++i) text += std::to_string(i) + '\n';
   EXPECT_EQ(split_list(text + "0\n", false)->size(), k_most_list_items);
-  EXPECT_EQ(split_list(text + "new\n", false).error().what, "the list has more than 1,000,000 items");
+  EXPECT_EQ(split_list(text + "new\n", false).error().what, "the list has more than 10,000,000 items");
 }
 
 }  // namespace

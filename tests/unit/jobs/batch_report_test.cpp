@@ -32,7 +32,7 @@ BatchReport report_with(std::size_t items, std::size_t done, std::string_view fa
   return report;
 }
 
-TEST(BatchReport, TheFirstFormatIsReadAndWritten) {
+TEST(BatchReport, TheFirstFormatIsReadAndSurvivesARewrite) {
   const std::string text =
       R"({"report":1,"id":"0123456789ab","user":"ann","host":"db1","round":"done@","start_ms":1100,)"
       R"("time_ms":5100,"items":9,"done":4,"done_here":2,"failed_here":3,"failed":2,"listed":1,)"
@@ -55,7 +55,7 @@ TEST(BatchReport, TheFirstFormatIsReadAndWritten) {
                            Estimate{7100, 65'100},
                            {{"a \xff", "exit 3", "n:a%20%FF", "done@1@2.000000003", "db1", 4100}}};
   EXPECT_EQ(parse_report(text, batch_n()), report);
-  EXPECT_EQ(report_text(report, batch_n(), 0), text);
+  EXPECT_EQ(parse_report(report_text(report, batch_n(), 0), batch_n()), report);
   EXPECT_EQ(parse_report(report_text(report, batch_n(), -100), batch_n()).value().failures.at(0).time_ms,
             4000);
 }
@@ -78,8 +78,8 @@ TEST(BatchReport, TheLongestTextsAreCutButLocksAndKeysStayWhole) {
     failure = {std::string(4096, '\xff'),
                std::string(300, '"'),
                "n:" + std::string(198, 'l'),
-               round + std::string(52, '9'),
-               {},
+               round,
+               report.host,
                std::int64_t{1} << 46,
                std::string(k_longest_output, '\xfe')};
   const std::string text = report_text(report, batch_n(), 0);
@@ -130,9 +130,10 @@ JobStatus job_failed_in(const BatchReport& report) {
 std::optional<BatchStatus> combined(BatchReports reports, const JobStatus& job = job_since(),
                                     std::string_view marked = {}) {
   reports.is_under_way |= !reports.running.empty();
-  drop_outdated(reports, job);
+  drop_outdated(reports, job, true);
   std::vector<ItemFailure> failures = distinct_failures(reports);
   std::erase_if(failures, [&](const ItemFailure& one) { return marked.find(one.item) != marked.npos; });
+  drop_outdated(reports, job, !failures.empty());
   return batch_status(reports, failures, job);
 }
 
@@ -178,8 +179,8 @@ TEST(BatchStatus, FailuresAreDistinctUnmarkedAndNewestFirstAndTheMostDroppedAreA
   const BatchStatus batch = combined(reports, job_since(), "c").value();
   std::string items;
   for (const ItemFailure& failure : batch.failures) items += failure.item;
-  EXPECT_EQ(items, "adbeb");
-  EXPECT_EQ(batch.failed, 5U + 7);
+  EXPECT_EQ(items, "adbe");
+  EXPECT_EQ(batch.failed, 4U + 7);
 }
 
 TEST(BatchStatus, AtMostAHundredFailuresAreListed) {
@@ -202,6 +203,47 @@ TEST(BatchStatus, ALastReportCountsUntilTheNextSuccessAndOnlyBesideItsRecord) {
   job = job_failed_in(report);
   job.last_success_ms = 5001;
   EXPECT_TRUE(combined({.last = {report}}, job)) << "the call has released after that success";
+}
+
+// The report after `call`, which finds no failure to be over.
+BatchReport kept_after(const std::optional<BatchReport>& kept, const BatchReport& call) {
+  std::vector<ItemFailure> failures = kept.value_or(BatchReport()).failures;
+  failures.insert(failures.end(), call.failures.begin(), call.failures.end());
+  return parse_report(report_text(kept_report(kept, call, call.failed == 0, failures), batch_n(), 0),
+                      batch_n())
+      .value();
+}
+
+TEST(BatchStatus, KeptFailuresOfSeveralHostsAndKeysOutlastASuccessUntilTheyHaveMarks) {
+  BatchReport tuesday = report_with(2, 0, "bc", 6000);
+  tuesday.round = tuesday.failures[0].key = tuesday.failures[1].key = "tuesday";
+  tuesday.host = tuesday.failures[0].host = tuesday.failures[1].host = "db2";
+  const BatchReport monday = report_with(9, 7, "ab");
+  const BatchReport kept = kept_after(kept_after(kept_after({}, monday), tuesday), report_with(0, 0));
+  EXPECT_EQ(kept.failures, (std::vector{monday.failures[0], tuesday.failures[0], tuesday.failures[1]}));
+  EXPECT_EQ(combined({.last = {kept}}, job_since(9000), "b").value().failed, 2U);
+  EXPECT_FALSE(combined({.last = {kept}}, job_since(9000), "abc"));
+}
+
+TEST(BatchStatus, UnlistedFailuresEndOnlyWithASuccessOfAsManyItemsThatLeavesNoFailure) {
+  BatchReport call = report_with(500, 0, "a");
+  call.failed = call.failed_here = 150;
+  const BatchReport kept = kept_after(kept_after({}, call), report_with(9, 0, "b"));
+  EXPECT_EQ(kept.dropped(), 149U);
+  EXPECT_EQ(kept_after(kept, report_with(500, 500)).dropped(), 149U);
+  EXPECT_EQ(kept_report(kept, report_with(149, 149), true, {}).dropped(), 149U);
+  EXPECT_EQ(kept_report(kept, report_with(150, 149), false, {}).dropped(), 149U);
+  EXPECT_FALSE(kept_report(kept, report_with(150, 150), true, {}).is_kept);
+}
+
+TEST(BatchReport, KeptFailuresWithTheLongestKeysAreCountedIfTheyDoNotFit) {
+  BatchReport report = report_with(999, 0, std::string(k_most_failures, 'a'));
+  report.is_kept = true;
+  for (ItemFailure& failure : report.failures)
+    for (int i = 0; i < 290; ++i) failure.key += "\xc3\xa4";
+  const BatchReport stored = parse_report(report_text(report, batch_n(), 0), batch_n()).value();
+  EXPECT_GT(stored.unlisted, 0U);
+  EXPECT_EQ(stored.failures.size() + stored.unlisted, k_most_failures);
 }
 
 TEST(BatchStatus, OnlyTheFailedRunsOwnWholeReportShowsThatItsItemsAreDone) {

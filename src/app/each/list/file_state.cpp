@@ -11,6 +11,24 @@ std::string FileState::version() const {
   return std::to_string(size) + '@' + std::to_string(seconds) + '.' + fraction;
 }
 
+std::string note_of_file(const FileState& before, const FileState& after) {
+  if (!before.is_regular) return {};
+  return before.version() + ' ' +
+         (after.is_regular     ? std::to_string(after.size)
+          : after.is_missing() ? "gone"
+                               : "");
+}
+
+bool is_version_in_note(std::string_view note, const FileState& file) {
+  return file.is_regular ? note.starts_with(file.version() + ' ')
+                         : file.is_missing() && note.ends_with(" gone");
+}
+
+bool is_other_file(std::string_view note, const FileState& file) {
+  const std::string_view after = note.substr(note.find(' ') + 1);
+  return file.is_regular && !after.empty() && after != std::to_string(file.size);
+}
+
 FileState cached_file_state(std::string_view path) {
   const std::string name(path);
   struct stat info {};

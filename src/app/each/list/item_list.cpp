@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/list/item_list.hpp"
 
+#include "app/items/item_name.hpp"
 #include "util/interrupt.hpp"
 
 #include <poll.h>
@@ -8,12 +9,13 @@
 
 #include <cerrno>
 #include <cstring>
-#include <unordered_set>
 
 namespace klock {
 namespace {
 
 constexpr char k_split_hint[] = "split it, and call klock each for every part";
+constexpr std::size_t k_bytes_per_read = std::size_t{64} << 10;
+constexpr Duration k_slow_list = std::chrono::seconds(5);
 
 Status check_lines(std::string_view text) {
   if (text.find('\0') != text.npos)
@@ -33,45 +35,99 @@ std::string_view item_of_line(std::string_view line) {
   return line;
 }
 
+// A hash table of positions in a list. With ten million items, std::unordered_set would take five times the
+// memory.
+class SeenItems {
+ public:
+  SeenItems(const Items& items, bool null) : items_(items), null_(null) {}
+
+  // Whether no item has the identity of `item`. If so, the caller must append it to the list.
+  bool is_new(std::string_view item) {
+    if (items_.size() >= slots_.size() / 2) grow();
+    const std::string identity = identity_of(item, null_);
+    const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(identity));
+    std::size_t at = hash % slots_.size();
+    for (; slots_[at].place != 0; at = (at + 1) % slots_.size())
+      if (slots_[at].hash == hash && identity_of(items_[slots_[at].place - 1], null_) == identity)
+        return false;
+    slots_[at] = {hash, static_cast<std::uint32_t>(items_.size() + 1)};
+    return true;
+  }
+
+ private:
+  struct Slot {
+    std::uint32_t hash = 0, place = 0;  // `place` counts from 1
+  };
+
+  void grow() {
+    for (const Slot slot : std::exchange(slots_, std::vector<Slot>(2 * slots_.size() + 1))) {
+      std::size_t at = slot.hash % slots_.size();
+      while (slot.place != 0 && slots_[at].place != 0) at = (at + 1) % slots_.size();
+      if (slot.place != 0) slots_[at] = slot;
+    }
+  }
+
+  const Items& items_;
+  const bool null_;
+  std::vector<Slot> slots_{1023};
+};
+
+Status make_room(ListText& text, std::size_t room) {
+  void* const moved = std::realloc(text.bytes.get(), room);
+  if (moved == nullptr)
+    return failure(ErrorKind::bad_input, "the list does not fit into the memory", k_split_hint);
+  static_cast<void>(text.bytes.release());
+  text.bytes.reset(static_cast<char*>(moved));
+  return {};
+}
+
 }  // namespace
 
-Result<std::string> read_list(int fd) {
+Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_slow) {
   if (isatty(fd) == 1)
     return failure(ErrorKind::usage, "the list of items comes from standard input, which is a terminal",
                    "use a pipe or <FILE, as in: find in -type f | klock each ...");
-  std::string text;
-  std::vector<char> buffer(std::size_t{64} << 10);
-  for (;;) {
-    const ssize_t got = read(fd, buffer.data(), buffer.size());
-    if (got == 0) return text;
+  ListText text;
+  Instant slow = BootClock::now() + k_slow_list;
+  for (std::size_t room = 0, last_end = 0; text.size - last_end <= 2 * k_longest_item;) {
+    if (text.size > k_largest_list)
+      return failure(ErrorKind::bad_input, "the list is larger than 1 GiB", k_split_hint);
+    if (text.size == room) KLOCK_CHECK(make_room(text, room += std::max(room / 8, k_bytes_per_read)));
+    if (wait_ready(fd, POLLIN, slow, {}) == Ready::timeout || BootClock::now() >= slow) {
+      slow = k_never;
+      on_slow();
+    }
+    const ssize_t got = read(fd, text.bytes.get() + text.size, std::min(room - text.size, k_bytes_per_read));
+    if (got == 0) break;
     if (got < 0 && errno != EINTR && errno != EAGAIN)
       return failure(ErrorKind::bad_input,
                      std::string("cannot read the list from standard input: ") + std::strerror(errno));
-    if (got < 0)
-      wait_ready(fd, POLLIN, k_never, {});
-    else if (const auto size = static_cast<std::size_t>(got); text.size() + size <= k_largest_list)
-      text.append(buffer.data(), size);
-    else
-      return failure(ErrorKind::bad_input, "the list is larger than 256 MiB", k_split_hint);
+    const std::size_t start =
+        std::exchange(text.size, text.size + static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
+    if (const std::size_t end = text.view().substr(start).rfind(null ? '\0' : '\n');
+        end != std::string_view::npos)
+      last_end = start + end;
   }
+  return text;
 }
 
 Result<Items> split_list(std::string_view text, bool null) {
   if (!null) KLOCK_CHECK(check_lines(text));
   Items items;
-  std::unordered_set<std::string_view> seen;
+  SeenItems seen(items, null);
   for (std::size_t at = 0, number = 1; at < text.size(); ++number) {
     std::string_view item = text.substr(at, text.find(null ? '\0' : '\n', at) - at);
     at += item.size() + 1;
+    const bool is_cut = item.size() >= 2 * k_longest_item;  // by read_list(), perhaps
     if (!null) item = item_of_line(item);
-    if (item.size() > k_longest_item)
+    if (item.size() > k_longest_item || is_cut)
       return failure(
           ErrorKind::bad_input,
-          (null ? "item " : "line ") + std::to_string(number) + " of the list is longer than 4,096 bytes",
+          (null ? "item " : "line ") + std::to_string(number) + " of the list is longer than 100 KiB",
           null ? "with -0, each item must end with NUL" : "each line is one item");
-    if (item.find_first_not_of(null ? "" : " \t") == item.npos || !seen.insert(item).second) continue;
+    if (item.find_first_not_of(null ? "" : " \t") == item.npos || !seen.is_new(item)) continue;
     if (items.size() == k_most_list_items)
-      return failure(ErrorKind::bad_input, "the list has more than 1,000,000 items", k_split_hint);
+      return failure(ErrorKind::bad_input, "the list has more than 10,000,000 items", k_split_hint);
     items.push_back(item);
   }
   return items;

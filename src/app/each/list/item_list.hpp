@@ -5,6 +5,9 @@
 #include "util/result.hpp"
 
 #include <algorithm>
+#include <cstdlib>
+#include <functional>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -12,9 +15,9 @@
 
 namespace klock {
 
-inline constexpr std::size_t k_longest_item = 4096;  // bytes
-inline constexpr std::size_t k_most_list_items = 1'000'000;
-inline constexpr std::size_t k_largest_list = std::size_t{256} << 20;  // bytes
+inline constexpr std::size_t k_longest_item = std::size_t{100} << 10;  // bytes
+inline constexpr std::size_t k_most_list_items = 10'000'000;
+inline constexpr std::size_t k_largest_list = std::size_t{1} << 30;  // bytes
 
 using Items = std::vector<std::string_view>;
 
@@ -28,10 +31,20 @@ inline std::size_t position_in(std::span<const std::string_view> items, std::str
   return static_cast<std::size_t>(std::ranges::lower_bound(items, item, is_earlier_item) - items.begin());
 }
 
-// Blocks until the end of `fd`, without a deadline. Errors: bad_input; usage for a terminal.
-Result<std::string> read_list(int fd);
+// realloc(3) moves a large text without a copy, and reports a lack of memory.
+struct ListText {
+  std::unique_ptr<char, decltype(&std::free)> bytes{nullptr, std::free};
+  std::size_t size = 0;
 
-// The distinct, non-empty items of `text` in their order, as views into it. With `null` an item ends with
+  std::string_view view() const { return {bytes.get(), size}; }
+};
+
+// Blocks until the end of `fd`, or of the first item that is far too long, without a deadline. Calls
+// `on_slow` once if that takes five seconds. Errors: bad_input; usage for a terminal.
+Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_slow);
+
+// The distinct, non-empty items of `text` in their order, as views into it. Of
+// items with the same identity_of(), the first stays. With `null` an item ends with
 // NUL. Otherwise it is a line, less a byte order mark before it and carriage returns after it; a line of only
 // spaces and tabs is empty. Pure. Errors: bad_input.
 Result<Items> split_list(std::string_view text, bool null);

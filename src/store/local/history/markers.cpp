@@ -40,20 +40,13 @@ struct Entry {
   std::int64_t until_ms = 0;  // 0: the file is damaged, or is not a marker
   bool is_json = false;
   bool trusted = false;  // anybody is trusted, or the file belongs to this user or to root
+  BriefMarker brief = {};
   std::optional<Marker> marker = {};
   std::string lock_key = {};
 
   // A damaged marker still shows that the work was done.
   bool counts_at(std::int64_t now_ms) const { return trusted && (!is_json || until_ms > now_ms); }
 };
-
-// The JSON parser would take most of the time of a batch whose items are done. In a marker's strings each
-// quote has a backslash, so the search finds only the member. Returns 0 if there is none.
-std::int64_t until_ms_in(std::string_view text) {
-  constexpr std::string_view k_member = R"(,"until_ms":)";
-  const std::size_t at = text.find(k_member);
-  return at == text.npos ? 0 : leading_number<std::int64_t>(text.substr(at + k_member.size()));
-}
 
 // nullopt: there is no such file.
 Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail detail, bool trusts_anybody) {
@@ -66,23 +59,28 @@ Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail de
   if (got < 0) return path_failure("cannot read the marker", path, errno);
   const bool trusted = trusts_anybody || is_trusted(info);
   const std::string_view json(text.data(), static_cast<std::size_t>(got));
-  if (const std::int64_t until_ms = until_ms_in(json); detail == MarkerDetail::none && until_ms > wall_ms())
-    return Entry{until_ms, true, trusted};
+  const auto until_ms = leading_number<std::int64_t>(quick_member(json, "until_ms"));
+  if (detail == MarkerDetail::none && until_ms > wall_ms())
+    return Entry{until_ms, true, trusted, brief_marker(json)};
   const StoredJson object(json);
-  return Entry{object.number("until_ms"), object.is_object(), trusted,
+  return Entry{object.number("until_ms"),
+               object.is_object(),
+               trusted,
+               brief_marker(json),
                Marker{object.text("key"), object.person(), object.number("since_ms"), std::nullopt, 0,
-                      object.flag("fixed")},
+                      object.flag("fixed"), object.text("note")},
                object.text("lock")};
 }
 
 std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                       std::int64_t since_ms) {
+                       const std::string& note, std::int64_t since_ms) {
   JsonWriter json;
   json.add("lock", lock_key, 1200);
   json.add("key", once.key, 1200);
   json.add("since_ms", since_ms);
   json.add("until_ms", wall_ms() + std::chrono::ceil<Milliseconds>(once.keep).count());
   if (once.is_fixed) json.add_flag("fixed", true);
+  if (!note.empty()) json.add("note", note);
   json.add_person(who);
   json.add("message", who.message, 2000);
   return json.text() + "\n";
@@ -158,14 +156,14 @@ Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const s
   return std::nullopt;
 }
 
-Result<std::vector<bool>> Markers::are_marked(const std::vector<MarkerName>& markers) const {
+Result<BriefMarkers> Markers::read(const std::vector<MarkerName>& markers) const {
   KLOCK_TRY(count, markers.empty() ? 0 : count_places());
-  std::vector<bool> marked(markers.size());
+  BriefMarkers marked(markers.size());
   for (std::size_t i = 0; i < markers.size(); ++i)
     for (int number = 0; number < count && !marked[i]; ++number) {
       const auto& [lock, key] = markers[i];
       KLOCK_TRY(entry, read_entry(place(lock.key, key, number), MarkerDetail::none, in_lock_directory_));
-      marked[i] = entry && entry->counts_at(wall_ms());
+      if (entry && entry->counts_at(wall_ms())) marked[i] = std::move(entry->brief);
     }
   return marked;
 }
@@ -178,7 +176,7 @@ std::optional<Pause> Markers::pause_of(const std::string& lock_key) const {
 
 // The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
 Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                    bool in_series) const {
+                    const std::string& note, bool in_series) const {
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
   collect_garbage(in_series);
@@ -188,16 +186,20 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   std::string temporary = temporary_path();
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
-  int error = fill_marker(file, entry_text(lock_key, once, who, wall_ms()), access,
+  int error = fill_marker(file, entry_text(lock_key, once, who, note, wall_ms()), access,
                           in_lock_directory_ ? once.keep : Duration());
   if (error == 0) error = move_marker(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
     return path_failure("cannot write the marker", paths.front(), error);
   }
+  flush_directory();
+  return {};
+}
+
+void Markers::flush_directory() const {
   const Fd above(open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (above) fsync(above.get());
-  return {};
 }
 
 // The file is changed in place, as a rename could bring back a marker that was cleared meanwhile. A reader
@@ -210,7 +212,7 @@ Status Markers::extend_at(const std::string& path, Duration keep) const {
   KLOCK_TRY(entry, read_entry(path, MarkerDetail::full, in_lock_directory_));
   if (!entry || !entry->is_json || !entry->counts_at(wall_ms()) || entry->marker->is_fixed) return {};
   const Marker& old = *entry->marker;
-  const std::string text = entry_text(entry->lock_key, {old.key, keep}, old.who, old.since_wall_ms);
+  const std::string text = entry_text(entry->lock_key, {old.key, keep}, old.who, old.note, old.since_wall_ms);
   const NoFileLimitSignal quiet;
   const auto size = static_cast<ssize_t>(text.size());
   if (write(file.get(), text.data(), text.size()) != size || ftruncate(file.get(), size) != 0)

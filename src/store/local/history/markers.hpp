@@ -24,8 +24,8 @@ class Markers {
   // Returns nullopt if there is no marker or it has expired. Errors: refused, system. Having no directory for
   // markers (HOME is not set) is a system error.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
-  // Whether find() would find each of `markers`, but faster.
-  Result<std::vector<bool>> are_marked(const std::vector<MarkerName>& markers) const;
+  // Like find() for each of `markers`, but faster.
+  Result<BriefMarkers> read(const std::vector<MarkerName>& markers) const;
 
   // A pause that cannot be read counts as none, because locks work without any place for markers.
   std::optional<Pause> pause_of(const std::string& lock_key) const;
@@ -33,7 +33,7 @@ class Markers {
   // The marker is on disk when the call returns. Also removes some expired markers, but less often for
   // Claim::in_series. Errors: as for find().
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-             bool in_series = false) const;
+             const std::string& note = {}, bool in_series = false) const;
 
   // See MarkerStore::extend_markers(). Leaves another user's marker as it is. Errors: as for find().
   Status extend(const std::vector<MarkerName>& markers, Duration keep) const;
@@ -43,6 +43,9 @@ class Markers {
 
   // Removes the marker. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
+
+  // Makes the removals so far survive a power cut.
+  void flush_directory() const;
 
   // For the doctor: a warning if another user owns, or can write to, the state directory or its folder of
   // markers. Returns nullopt for a chosen lock directory. In the state directory, find() accepts only markers

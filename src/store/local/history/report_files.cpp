@@ -54,6 +54,23 @@ void remove_old_reports(const std::string& directory) {
       directory, [](std::string_view name) { return life_of_report_file(name).has_value(); }, remove_if_old);
 }
 
+Result<Fd> lock_for_writing(const StateFile& place) {
+  remove_old_reports(place.path().substr(0, place.path().rfind('/')));
+  KLOCK_TRY(opened, place.open(0));
+  if (!lock_state_file(opened.file, LOCK_EX))
+    return path_failure("cannot lock the report", place.path(), errno);
+  return std::move(opened.file);
+}
+
+Status rewrite_report(const StateFile& place, const Fd& file, const std::string& text) {
+  if (!has_room(file)) return place.write_failure(ENOSPC);
+  const NoFileLimitSignal quiet;
+  // A writer that dies in between leaves no mixture of two reports.
+  const ssize_t put = ftruncate(file.get(), 0) == 0 ? pwrite(file.get(), text.data(), text.size(), 0) : -1;
+  if (put != std::ssize(text)) return place.write_failure(put < 0 ? errno : ENOSPC);
+  return {};
+}
+
 }  // namespace
 
 Result<std::vector<StoredReport>> ReportFiles::read_reports(const std::vector<ReportName>& names, Instant,
@@ -70,17 +87,22 @@ Result<std::vector<StoredReport>> ReportFiles::read_reports(const std::vector<Re
 
 Status ReportFiles::write_report(const ReportName& name, const TextAt& text_at, Instant, Interrupt) {
   const StateFile place = file_of_report(chosen_, name);
-  remove_old_reports(place.path().substr(0, place.path().rfind('/')));
-  KLOCK_TRY(opened, place.open(0));
-  const Fd& file = opened.file;
-  if (!has_room(file)) return place.write_failure(ENOSPC);
-  if (!lock_state_file(file, LOCK_EX)) return path_failure("cannot lock the report", place.path(), errno);
-  const std::string text = text_at(wall_ms());
-  const NoFileLimitSignal quiet;
-  // A writer that dies in between leaves no mixture of two reports.
-  const ssize_t put = ftruncate(file.get(), 0) == 0 ? pwrite(file.get(), text.data(), text.size(), 0) : -1;
-  if (put != std::ssize(text)) return place.write_failure(put < 0 ? errno : ENOSPC);
-  return {};
+  KLOCK_TRY(file, lock_for_writing(place));
+  return rewrite_report(place, file, text_at(wall_ms()));
+}
+
+Result<bool> ReportFiles::replace_report(const ReportName& name, const std::string& before,
+                                         const std::string& after, Instant deadline, Interrupt) {
+  const StateFile place = file_of_report(chosen_, name);
+  KLOCK_TRY(file, lock_for_writing(place));
+  struct stat info {};
+  const bool is_removed = fstat(file.get(), &info) == 0 && info.st_nlink == 0;
+  if (is_removed || read_all(file.get(), k_largest_report) != before) return false;
+  KLOCK_CHECK(rewrite_report(place, file, after));
+  fdatasync(file.get());
+  // In a sticky directory, another user's file stays, but is empty.
+  if (after.empty()) static_cast<void>(remove_reports({name}, deadline));
+  return true;
 }
 
 Status ReportFiles::remove_reports(const std::vector<ReportName>& names, Instant) {

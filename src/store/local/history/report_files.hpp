@@ -17,6 +17,8 @@ class ReportFiles final : public ReportStore {
   Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant,
                                                  Interrupt) override;
   Status write_report(const ReportName& name, const TextAt& text_at, Instant, Interrupt) override;
+  Result<bool> replace_report(const ReportName& name, const std::string& before, const std::string& after,
+                              Instant deadline, Interrupt) override;
   Status remove_reports(const std::vector<ReportName>& names, Instant) override;
 
  private:

@@ -10,7 +10,7 @@ Admission::Admission(std::shared_ptr<const LocalClaim> local)
     : local_(std::move(local)), fence_clock_(local_->directory->path()), state_{local_->open_cross_user()} {}
 
 Result<bool> Admission::is_completed() {
-  if (!local_->claim.once) return false;
+  if (!local_->claim.once || local_->claim.once->replaces) return false;
   KLOCK_TRY(marker, local_->markers.find(local_->claim.lock.key, local_->claim.once->key));
   completed_ = std::move(marker);
   return completed_.has_value();

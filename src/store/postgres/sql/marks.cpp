@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/sql/marks.hpp"
 
+#include "lease/stored_json.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "util/text/percent.hpp"
 
@@ -42,14 +43,17 @@ std::string of_asked_marker(const std::string& column) {
 
 }  // namespace
 
-Result<std::vector<bool>> find_markers(Database& database, const std::vector<MarkerName>& markers,
-                                       Limits limits) {
+// A marker of an item is far shorter than the limit, which only cuts a report.
+Result<BriefMarkers> find_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits) {
   Values values;
-  const std::string sql = "SELECT place FROM " + asked_markers(values, markers) + " WHERE " +
-                          of_asked_marker("expires_us") + " > " + now_us_subquery();
-  KLOCK_TRY(found, database.read(values.in(sql), limits));
-  std::vector<bool> marked(markers.size());
-  for (const Row& row : found.rows) marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = true;
+  const std::string sql =
+      "SELECT place, data FROM (SELECT place, " +
+      of_asked_marker("CASE WHEN expires_us > " + now_us_subquery() + " THEN left(data, 16384) END") +
+      " AS data FROM " + asked_markers(values, markers) + " OFFSET 0) AS found WHERE data IS NOT NULL";
+  KLOCK_TRY(found, database.read(values.in(sql), limits, markers.size() > 1 ? Answer::large : Answer::small));
+  BriefMarkers marked(markers.size());
+  for (const Row& row : found.rows)
+    marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = brief_marker(row.at(1));
   return marked;
 }
 
@@ -109,10 +113,25 @@ Status write_report_row(Database& database, const ReportName& name, const Report
                         text_at(std::chrono::floor<Milliseconds>(now).count()), Commit::lazy, limits);
 }
 
+Result<bool> replace_report_row(Database& database, const ReportName& name, const std::string& before,
+                                const std::string& after, Limits limits) {
+  KLOCK_TRY(now, read_time(database, limits));
+  const Time expires = after.empty() ? now : now + *report_life(name.place);
+  const Statement replace{
+      "INSERT INTO klock.marks SELECT $1::text, $2::text, $3::bigint, $4::text "
+      "WHERE $6::text = '' OR EXISTS (SELECT FROM klock.marks WHERE lock = $1 AND key = $2) "
+      "ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = (excluded.expires_us, excluded.data) "
+      "WHERE CASE WHEN marks.expires_us > $5::bigint THEN marks.data ELSE '' END = $6 RETURNING 1",
+      {stored_key(name.batch.key), stored_key(name.as_marker().key), std::to_string(expires.count()), after,
+       std::to_string(now.count()), before}};
+  KLOCK_TRY(replaced, database.write(replace, Commit::durable, limits));
+  return !replaced.empty();
+}
+
 Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits) {
   // A write would create a schema that is missing.
   KLOCK_TRY(marked, find_markers(database, as_markers(names), limits));
-  if (std::ranges::count(marked, true) == 0) return {};
+  if (std::ranges::none_of(marked, &std::optional<BriefMarker>::has_value)) return {};
   return delete_markers(database, as_markers(names), Commit::lazy, limits);
 }
 

@@ -9,8 +9,7 @@
 
 namespace klock::postgres {
 
-Result<std::vector<bool>> find_markers(Database& database, const std::vector<MarkerName>& markers,
-                                       Limits limits);
+Result<BriefMarkers> find_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits);
 
 Status extend_marker_rows(Database& database, const std::vector<MarkerName>& markers, Duration keep,
                           Limits limits);
@@ -23,6 +22,8 @@ Result<std::vector<StoredReport>> read_report_rows(Database& database, const std
                                                    Limits limits);
 Status write_report_row(Database& database, const ReportName& name, const ReportStore::TextAt& text_at,
                         Limits limits);
+Result<bool> replace_report_row(Database& database, const ReportName& name, const std::string& before,
+                                const std::string& after, Limits limits);
 Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits);
 
 // Replaces the row of `name`. Precondition: that of Database::write().

@@ -135,20 +135,22 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string marker_json(const ProcessInfo& who, bool is_fixed, std::int64_t until_ms) {
+std::string marker_json(const ProcessInfo& who, bool is_fixed, const std::string& note,
+                        std::int64_t until_ms) {
   JsonWriter json;
   json.add_person(who);
   json.add("message", first_bytes(who.message, k_max_text));
   json.add("since_ms", wall_ms());
   if (until_ms != 0) json.add("until_ms", until_ms);
   if (is_fixed) json.add_flag("fixed", true);
+  if (!note.empty()) json.add("note", note);
   return json.text();
 }
 
 Marker parse_marker(std::string_view key, std::string_view text, std::int64_t pttl) {
   const StoredJson json(text);
-  Marker marker{std::string(key), json.person(),           json.number("since_ms"),
-                std::nullopt,     json.number("until_ms"), json.flag("fixed")};
+  Marker marker{std::string(key),        json.person(),      json.number("since_ms"), std::nullopt,
+                json.number("until_ms"), json.flag("fixed"), json.text("note")};
   if (pttl >= 0) marker.expires_in = Milliseconds(pttl);
   return marker;
 }

@@ -160,6 +160,13 @@ klock_script(change_jobs ChangeJobs
     changes  # the name, `before` and `after` of each JobChange
 )
 
+klock_script(replace_report ReplaceReport
+  ARGUMENTS
+    before
+    after
+    life    # of the key (ms)
+)
+
 klock_script(signal Signal)
 
 klock_script(check_access CheckAccess BASE eviction ARGUMENTS allows_eviction)

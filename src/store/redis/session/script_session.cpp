@@ -100,7 +100,8 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .in_series = flag(claim_.in_series),
                                    .allows_eviction = flag(allows_eviction_),
                                    .ancestors = ancestors};
-  ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
+  const bool skips = claim_.once && !claim_.once->replaces;
+  ScriptCall call = script_call(arguments, keys_.own(skips ? once_key_ : std::string_view()), keys_.common());
   call.subscribe = how == How::enqueue;
   call.probe = probe;
   call.logs = true;
@@ -352,7 +353,7 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
 Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
   const std::string marker =
-      end.write_marker && claim_.once ? marker_json(claim_.who, claim_.once->is_fixed) : "";
+      end.write_marker && claim_.once ? marker_json(claim_.who, claim_.once->is_fixed, end.note) : "";
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);

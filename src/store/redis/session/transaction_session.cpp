@@ -93,7 +93,7 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   seen.fence = replies[fence].text;
   seen.pause = parse_pause(replies[pause]);
   seen.first_waiter = replies[queue].text_at(0);
-  if (replies.size() > marker && replies[marker].type == Reply::Type::string)
+  if (replies.size() > marker && replies[marker].type == Reply::Type::string && !claim_.once->replaces)
     seen.marker = parse_marker(claim_.once->key, replies[marker].text, replies[marker_pttl].integer);
   return seen;
 }
@@ -407,7 +407,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   const std::string id = claim_.token.id();
   const auto write_marker = [&] {
     if (end_.write_marker && claim_.once)
-      out.add({"SET", once_key_, marker_json(claim_.who, claim_.once->is_fixed), "PX",
+      out.add({"SET", once_key_, marker_json(claim_.who, claim_.once->is_fixed, end_.note), "PX",
                text(whole(claim_.once->keep))});
   };
   const auto ask = [&] {

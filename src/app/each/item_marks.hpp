@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: MIT
+// What the store knows of the items of a batch. `items` are at most k_items_per_request, and each request may
+// take --store-timeout. Looking at the file of a marked item blocks for as long as the file system does.
+// Errors: the store's.
+#pragma once
+
+#include "app/each/batch.hpp"
+#include "jobs/batch_report.hpp"
+
+namespace klock {
+
+struct ItemMark {
+  std::optional<MarkerName> name;  // of the item's mark, which may be for another file or version
+  std::int64_t since_wall_ms = 0;
+  bool is_done = false;
+  bool has_earlier_pause = false;  // under one of the further ItemNames::all_locks_of()
+  bool lacks_note = false;         // the mark tells of no file, as with any mark of an earlier release
+};
+using ItemMarks = std::vector<ItemMark>;
+std::vector<bool> done_flags(const ItemMarks& marks);
+
+// Takes one request, and finds only the marks that a call may be writing now.
+Result<ItemMarks> read_new_marks(const Batch& batch, const Context& context, const Items& items,
+                                 Interrupt interrupt);
+// For the items without such a mark, also finds what a release up to 0.6.0 has stored.
+Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, const Items& items,
+                                 Interrupt interrupt);
+
+struct Inspection {
+  std::vector<ItemState> states;          // one for each item
+  std::vector<LockState> locks;           // likewise; all are free for a user who may not inspect locks
+  std::optional<Pause> pause;             // of NAME
+  std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
+  bool is_drained = false;
+  bool has_mark = false;  // one of the items has one, even if it is not done
+};
+
+// Reads the locks, and then the new marks in one request with `drain_request`.
+Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
+                                 Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
+
+// Extends those of `marks` that are done, if they are of a round without --once-ttl.
+Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt);
+
+// Removes the marks of `items`, also those of earlier releases, and returns how many items had one.
+Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);
+
+// A FailureReview. Removes the failures whose items are in the list and done: under the failure's own key, or
+// by a newer mark. Gives the others of the list their present names. Goes through the whole list.
+Status review_failures(const Batch& batch, const Context& context, std::vector<ItemFailure>& failures,
+                       std::int64_t now_ms);
+
+}  // namespace klock

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: MIT
+#include "app/items/item_line.hpp"
+
+#include "util/text/join.hpp"
+
+#include <libgen.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+std::string_view without_extension(std::string_view path) {
+  const std::size_t last = path.find_last_of("./");
+  return last != path.npos && path[last] == '.' ? path.substr(0, last) : path;
+}
+
+std::string_view without_directory(std::string_view path) {
+  return path.substr(path.rfind('/') + 1);
+}
+
+struct ItemPart {
+  const char* placeholder;
+  std::string (*of)(std::string item);
+};
+
+constexpr ItemPart k_item_parts[] = {
+    {"{}", [](std::string item) { return item; }},
+    {"{.}", [](std::string item) { return item.erase(without_extension(item).size()); }},
+    {"{/}", [](std::string item) { return item.erase(0, item.size() - without_directory(item).size()); }},
+    {"{//}", [](std::string item) { return std::string(dirname(item.data())); }},
+    {"{/.}", [](std::string item) { return item = without_extension(without_directory(item)); }}};
+
+// After a $, braces are the shell's own.
+bool has_braced(std::string_view line, std::string_view text) {
+  for (std::size_t at = line.find(text); at != line.npos; at = line.find(text, at + 1))
+    if (!line.substr(0, at).ends_with('$')) return true;
+  return false;
+}
+
+bool names_variable(std::string_view text) {
+  return text.find("KLOCK_ITEM") != text.npos;
+}
+
+bool any_placeholder(const Placeholder& /*placeholder*/) {
+  return true;
+}
+
+}  // namespace
+
+Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view shell) {
+  ItemLine line;
+  for (const ItemPart& part : k_item_parts) line.texts_.emplace_back(part.placeholder);
+  if (request.placeholder) line.texts_ = {*request.placeholder};
+  if (const auto& text = request.shell_command) {
+    line.is_item_the_string_ = *text == line.texts_.front();
+    line.add_word(*text, is_posix_shell(shell) ? Reader::posix_shell : Reader::other_shell);
+    if (names_variable(*text) && !request.placeholder) line.words_.front().placeholders.clear();
+    KLOCK_CHECK(line.check_habits(request));
+    if (!is_posix_shell(shell) && text->find("$1") != text->npos && !names_variable(*text) &&
+        !line.has_placeholder(any_placeholder))
+      return failure(ErrorKind::usage, std::string(shell) + " does not get the item as $1",
+                     R"(write "$KLOCK_ITEM", or set SHELL=/bin/sh)");
+    return line;
+  }
+  std::vector<std::string> words = request.command;
+  words.push_back(line.texts_.front());
+  const std::vector<Reader> readers = readers_of(words);
+  for (std::size_t i = 0; i < request.command.size(); ++i) line.add_word(words[i], readers[i]);
+  KLOCK_CHECK(line.check_habits(request));
+  if (!line.has_placeholder(any_placeholder)) line.add_word(words.back(), readers.back());
+  return line;
+}
+
+// A script that is only the placeholder is meant to run the item.
+void ItemLine::add_word(const std::string& text, Reader reader) {
+  const bool is_text =
+      reader == Reader::program || (reader != Reader::joining_shell && text == texts_.front());
+  words_.push_back(
+      {text, !is_text && reader == Reader::posix_shell
+                 ? placeholders_in_script(text, texts_)
+                 : placeholders_in_word(text, texts_, is_text ? Quoting::none : Quoting::unknown)});
+}
+
+bool ItemLine::has_placeholder(bool (*test)(const Placeholder&)) const {
+  return std::ranges::any_of(words_,
+                             [&](const Word& word) { return std::ranges::any_of(word.placeholders, test); });
+}
+
+// Refuses what xargs or GNU parallel would understand, and klock would do in another way.
+Status ItemLine::check_habits(const EachRequest& request) const {
+  const auto refuse = [](const std::string& what, const std::string& hint) {
+    return failure(ErrorKind::usage, what, hint);
+  };
+  if (std::ranges::count(request.command, ":::") + std::ranges::count(request.command, "::::") > 0)
+    return refuse("klock takes no items after ::: or ::::", "give them on standard input, one in each line");
+  if (!request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty() &&
+      words_[0].placeholders[0].at == 0)
+    return refuse(
+        "'" + request.name + "' was taken as the batch's name, so each item would run as a program",
+        "write 'klock each NAME " + request.name + " ...', or put -- before a command that is the item");
+  if (request.placeholder) return {};
+
+  const std::string own = "; if the braces are meant for the command, choose another placeholder with -I";
+  const std::string line = request.shell_command.value_or(join(request.command, " "));
+  if (has_braced(line, "{#}")) return refuse("klock has no {#}", "put the number into the list" + own);
+  if (has_braced(line, "{%}"))
+    return refuse("klock has no {%}",
+                  "for one of several resources, run the command under 'klock run --one-of'" + own);
+  if (has_braced(line, "{=") && line.find("=}", line.find("{=") + 2) != line.npos)
+    return refuse("klock runs no Perl in {= =}", "use -c, and let the shell change \"$1\"" + own);
+  if (!has_placeholder(any_placeholder) && !names_variable(line))
+    for (const std::string column : {"{1}", "{1.}", "{1/}", "{1//}", "{1/.}"})
+      if (has_braced(line, column))
+        return refuse("klock has no " + column,
+                      "write {} for the whole item, or use -c, and let the shell split \"$1\"" + own);
+  if (request.shell_command &&
+      has_placeholder([](const Placeholder& one) { return one.follows_exec && one.kind == 0; }))
+    return refuse(
+        "the {} after -exec or xargs may be meant for that program, but klock would put the item there",
+        "choose another placeholder for the item, as with -I %");
+  return {};
+}
+
+Status ItemLine::check(std::string_view item) const {
+  if (!has_placeholder([](const Placeholder& one) { return one.quoting == Quoting::unknown; }) ||
+      is_plain_text(item))
+    return {};
+  return failure(
+      ErrorKind::bad_input,
+      "a shell could run a part of it, as klock cannot quote it in this place of the command",
+      "only letters, digits and _./:=@%+,- can stand there; use -c with \"$1\", and quote that yourself");
+}
+
+std::vector<std::string> ItemLine::words_for(std::string_view item) const {
+  std::vector<std::string> words;
+  for (const auto& [text, placeholders] : words_) {
+    std::string& word = words.emplace_back();
+    std::size_t copied = 0;
+    for (const Placeholder& placeholder : placeholders) {
+      word.append(text, copied, placeholder.at - copied);
+      word += quoted_for(placeholder.quoting, k_item_parts[placeholder.kind].of(std::string(item)));
+      copied = placeholder.at + texts_[placeholder.kind].size();
+    }
+    word.append(text, copied);
+  }
+  return words;
+}
+
+}  // namespace klock

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: MIT
+// The command of `klock each` with its placeholders, and the command that it gives for an item. "The command
+// of an item" in klock-each(1) has the rules. All functions are pure.
+#pragma once
+
+#include "app/items/shell_script.hpp"
+#include "app/requests.hpp"
+#include "util/result.hpp"
+
+namespace klock {
+
+class ItemLine {
+ public:
+  // `shell` is the program that runs the string of -c. Errors: usage, for a line that cannot mean what it
+  // says.
+  static Result<ItemLine> parse(const EachRequest& request, std::string_view shell);
+
+  // Errors: bad_input, if a shell might take a part of `item` for code.
+  Status check(std::string_view item) const;
+  // The words of the command, or only the string of -c. Run them only if check() has succeeded.
+  std::vector<std::string> words_for(std::string_view item) const;
+  bool is_item_the_string() const { return is_item_the_string_; }  // of -c
+
+ private:
+  struct Word {
+    std::string text;
+    std::vector<Placeholder> placeholders;
+  };
+
+  void add_word(const std::string& text, Reader reader);
+  bool has_placeholder(bool (*test)(const Placeholder&)) const;
+  Status check_habits(const EachRequest& request) const;
+
+  std::vector<std::string> texts_;  // of the placeholders; the first stands for the whole item
+  std::vector<Word> words_;
+  bool is_item_the_string_ = false;
+};
+
+}  // namespace klock

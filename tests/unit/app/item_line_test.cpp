@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: MIT
+#include "app/items/item_line.hpp"
+
+#include "util/text/join.hpp"
+#include "util/text/split.hpp"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+namespace klock {
+namespace {
+
+// The words of `command` are separated by tabs. A first word "-c" stands for that option.
+Result<ItemLine> line_of(const std::string& command, const std::optional<std::string>& placeholder = {},
+                         const char* shell = "/bin/sh") {
+  EachRequest request;
+  request.name = "n";
+  request.placeholder = placeholder;
+  if (command.starts_with("-c\t"))
+    request.shell_command = command.substr(3);
+  else
+    request.command = split_at(command, '\t');
+  return ItemLine::parse(request, shell);
+}
+
+std::string expanded(const Result<ItemLine>& line, const std::string& item) {
+  if (!line) return "refused";
+  return line->check(item) ? join(line->words_for(item), "\t") : "fails";
+}
+
+// The expected parts are those of GNU parallel.
+TEST(ItemLine, ThePlaceholdersGiveThePartsOfAPath) {
+  const std::pair<const char*, const char*> cases[] = {{"in/a.tar.gz", "in/a.tar|a.tar.gz|in|a.tar"},
+                                                       {"a", "a|a|.|a"},
+                                                       {"v1.2/a", "v1.2/a|a|v1.2|a"},
+                                                       {"/a.b", "/a|a.b|/|a"},
+                                                       {"./a.b", "./a|a.b|.|a"},
+                                                       {"a/b/", "a/b/||a|"},
+                                                       {"d/.rc", "d/|.rc|d|"},
+                                                       {"{}.{.}", "{}.{|{}.{.}|.|{}.{"}};
+  for (const auto& [item, parts] : cases)
+    EXPECT_EQ(expanded(line_of("x\t{.}|{/}|{//}|{/.}"), item), std::string("x\t") + parts);
+}
+
+TEST(ItemLine, TheItemIsAppendedOnlyToACommandWithoutAPlaceholder) {
+  EXPECT_EQ(expanded(line_of("x\ty"), "a b"), "x\ty\ta b");
+  EXPECT_EQ(expanded(line_of("x\t{/}"), "d/a"), "x\ta");
+  EXPECT_EQ(expanded(line_of("x\t{}", "%"), "a"), "x\t{}\ta");
+  EXPECT_EQ(expanded(line_of("sh\t-c\tx \"$1\"\t_"), "a b"), "sh\t-c\tx \"$1\"\t_\ta b");
+  EXPECT_EQ(expanded(line_of("-c\tx"), "a"), "x");
+}
+
+TEST(ItemLine, TheScriptOfAShellIsFoundBehindWrappersAndOptions) {
+  for (const std::string shell :
+       {"sh\t-c", "/bin/bash\t-ec", "sudo\t-u\tann\tzsh\t-lc", "timeout\t5\tdash\t-c\t-e\t--",
+        "bash\t--norc\t-euo\tpipefail\t-c", "bash\t-O\textglob\t+H\t-c", "klock\trun\tx\tksh\t-c",
+        "docker\texec\tdb\tash\t-c"})
+    EXPECT_EQ(expanded(line_of(shell + "\tx {}\t_\t{}"), "a b"), shell + "\tx 'a b'\t_\ta b");
+  EXPECT_EQ(expanded(line_of("sh\tjob.sh\t-c\tx {}"), "a b"), "sh\tjob.sh\t-c\tx a b");
+}
+
+TEST(ItemLine, AScriptThatIsThePlaceholderRunsTheItem) {
+  EXPECT_EQ(expanded(line_of("sh\t-c\t{}"), "x; y"), "sh\t-c\tx; y");
+  EXPECT_EQ(expanded(line_of("fish\t-c"), "x; y"), "fish\t-c\tx; y");
+  EXPECT_EQ(expanded(line_of("-c\t%", "%"), "x; y"), "x; y");
+}
+
+TEST(ItemLine, BracesOfTheShellAndAStringWithTheVariableStayAsTheyAre) {
+  for (const std::string text :
+       {"x ${1} ${#} ${1%/} ${}", "x \\{} # {}", "find \"$KLOCK_ITEM\" -exec x {} {1} +"})
+    EXPECT_EQ(expanded(line_of("-c\t" + text), "a"), text);
+  EXPECT_EQ(expanded(line_of("-c\tx $KLOCK_ITEM % {}", "%"), "a"), "x $KLOCK_ITEM 'a' {}");
+}
+
+TEST(ItemLine, WhereTheQuotingIsUnknownOnlyAPlainItemIsInserted) {
+  for (const std::string command :
+       {"-c\tx `y {}`", "-c\tx <<E\n{}\nE", "-c\tx $(({} + 1))", "-c\t(({}))", "-c\t[[ a && {} -eq 1 ]]",
+        "-c\tif eval x {}; then :; fi", "-c\ttrap 'rm {}' EXIT", "-c\tssh h 2>&1 \"x $(y {})\"",
+        "-c\tbash -c 'x {}'", "-c\tx ${y:-{}}", "-c\ty[{}]=1", "-c\tx >&{}", "-c\tx $'{}'", "-c\tx {} 'y",
+        "ssh\th\tx\t{}", "sshpass\t-e\tssh\th\tsh\t-c\t{}", "su\tann\t-c\tx {}", "fish\t-c\tx {}",
+        "flock\tf\t-c\tx {}"}) {
+    EXPECT_EQ(expanded(line_of(command), "a b"), "fails") << command;
+    std::string plain = command.substr(command.starts_with("-c") ? 3 : 0);
+    EXPECT_EQ(expanded(line_of(command), "aZ9_./:=@%+,-"),
+              plain.replace(plain.find("{}"), 2, "aZ9_./:=@%+,-"));
+  }
+  EXPECT_EQ(expanded(line_of("ssh\th\tx"), "a b"), "fails");
+  EXPECT_EQ(expanded(line_of("-c\tx {}", {}, "/usr/bin/fish"), "a b"), "fails");
+}
+
+TEST(ItemLine, APlaceOfUnknownQuotingLeavesTheRestOfTheScriptUsable) {
+  for (const std::string start :
+       {"x `y`", "x <<-'E'\n'\n\tE\nx", "x $((1 << 2))", "[[ a ]] && x", "eval \"$(y)\"; x", "yq eval",
+        "ssh h x >", "rsync -e ssh", "sh -c 'x \"$1\"' _", "sh script", "case a in a) :;; esac; x",
+        "x \"${y%\"$z\"}\"", "x # it's\nx", "[ -f a ] && x"})
+    EXPECT_EQ(expanded(line_of("-c\t" + start + " {}"), "a b"), start + " 'a b'");
+}
+
+TEST(ItemLine, ALineThatWouldNotDoWhatItSaysIsRefused) {
+  for (const char* command :
+       {"x\t{}\t{#}", "x\tout{%}", "x\t:::\ta", "x\t::::\tfile", "x\t{1}\t{2}", "-c\tx {1/.}",
+        "x\t{= s/a/b/ =}", "{}", "{.}.sh\ta", "-c\tfind {} -exec x {} +", "-c\tls | xargs -I{} x"})
+    EXPECT_EQ(expanded(line_of(command), "a"), "refused") << command;
+  EXPECT_EQ(expanded(line_of("-c\tx $1", {}, "fish"), "a"), "refused");
+  for (const char* command :
+       {"grep\ta{1}\t{}", "./bin/{}", "-c\tls {} | xargs x; y {}", "sh\t-c\tls | xargs x {}"})
+    EXPECT_NE(expanded(line_of(command), "a"), "refused") << command;
+  EXPECT_EQ(expanded(line_of("-c\tfind % -exec x {} {#} {1} +", "%"), "a"), "find 'a' -exec x {} {#} {1} +");
+}
+
+TEST(ItemLine, AnyScriptIsReadToItsEndAndKeepsItsOtherBytes) {
+  const std::vector<std::string> parts{"{}", "'",  "\"", "\\", "$",  "$(", "${", "(", ")",  "}", "`",   "<<",
+                                       "E",  "\n", " ",  "#",  "[[", "]]", "[",  ";", ">&", "<", "case"};
+  std::vector<std::string> scripts{std::string(100'000, '(') + "{}"};
+  for (const std::string opening : {"$(", "${", "\"$(", "( "})
+    scripts.push_back(join(std::vector(30'000, opening), "") + "{}");
+  std::mt19937 random(1);
+  while (scripts.size() < 20'000) {
+    std::string& script = scripts.emplace_back();
+    while (random() % 16 != 0) script += parts[random() % parts.size()];
+  }
+  const std::vector<std::string> texts{"{}"};
+  for (const std::string& script : scripts) {
+    std::size_t end = 0;
+    for (const Placeholder& found : placeholders_in_script(script, texts)) {
+      ASSERT_TRUE(found.at >= end && script.substr(found.at, 2) == "{}") << script.substr(0, 200);
+      end = found.at + 2;
+    }
+  }
+}
+
+}  // namespace
+}  // namespace klock

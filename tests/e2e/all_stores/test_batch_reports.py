@@ -20,6 +20,7 @@ from support.screens import ScreenTerminal
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
+DISMISSAL = "a failure stays until its item is done; to dismiss them: klock jobs n --forget --failed"
 
 
 def metrics(klock):
@@ -35,10 +36,11 @@ def check_running_batch(klock):
     assert failure == {"item": "bad one", "lock": "n:bad%20one", "host": socket.gethostname(), "cause": "exit 3", "output": None}
     assert abs(failed_at - time.time()) < 60 and batch(klock)["remaining_ms"] > 0
     assert re.fullmatch(r"n: held, shared .*\n  2 of 5 done, 1 failed, about \w+ to go\n  running on \S+ for \w+: slow/../x y\n"
-                        r"  failed on \S+ at [-: \d]+: bad one: exit 3\n  held by .*\n    id .*; has done 2 items\n",
+                        rf"  failed on \S+ at [-: \d]+: bad one: exit 3\n  {DISMISSAL}\n  held by .*\n    id .*; has done 2 items\n",
                         klock.run("status", "n").out)
     assert result(klock) == "2/5" and jobs(klock)["n"]["batch"]["failed"] == 1 and story(klock) == ["running"]
-    assert [line.split(": ", 1)[1] for line in below_row(klock)] == ["bad one: exit 3"]
+    line, last = below_row(klock)
+    assert (line.split(": ", 1)[1], last) == ("bad one: exit 3", DISMISSAL)
     assert "bad one: exit 3" in klock.run("jobs", "--check", "--failed").out
     assert klock.run("jobs", "--failed", "--names").out == "n\n"
     assert metrics(klock).items() >= {"klock_batch_items": 5, "klock_batch_items_done": 2, "klock_batch_items_failed": 1,
@@ -61,15 +63,17 @@ def test_a_running_batch_shows_the_same_behind_pgbouncer(on_pgbouncer):
 
 
 @three_kinds
-def test_a_failed_call_names_its_failed_items_until_they_are_done_or_the_job_succeeds(anywhere):
+def test_a_failed_call_names_its_failed_items_until_they_are_done_though_an_empty_list_succeeds(anywhere):
     items = [f"bad{number}" for number in range(21)]
     assert each.run(anywhere, ["a", *items], *WORK).status == 123
-    assert counts(anywhere) == (1, 22, 21) and failed_items(anywhere) == items[::-1] and len(below_row(anywhere)) == 21
+    assert counts(anywhere) == (1, 22, 21) and failed_items(anywhere) == items[::-1] and below_row(anywhere)[21:] == [DISMISSAL]
     shown = anywhere.run("status", "n")
     assert shown.status == 1 and re.findall(r"bad\d+|and \d+ more", shown.out) == [*items[:-6:-1], "and 16 more"]
     assert anywhere.run("run", "--once", "done", "n:bad20", "true").status == 0
     assert failed_items(anywhere) == items[-2::-1] and batch(anywhere)["failed"] == 20
     assert each.run(anywhere, [], "true").status == 0
+    assert failed_items(anywhere) == items[-2::-1] and jobs(anywhere)["n"]["state"] == "failed"
+    assert each.run(anywhere, items, "true").status == 0
     assert batch(anywhere) is None and jobs(anywhere)["n"]["batch"] is None and "bad" not in anywhere.run("status", "n").out
 
 
@@ -98,7 +102,7 @@ def test_an_item_that_has_failed_here_and_is_done_elsewhere_is_done_but_the_call
 def test_beyond_a_hundred_failures_the_oldest_are_only_counted(on_local):
     assert each.run(on_local, range(130), "false").status == 123
     assert counts(on_local) == (0, 130, 130) and failed_items(on_local) == [str(number) for number in range(129, 29, -1)]
-    assert below_row(on_local)[100:] == ["and 30 more failed"]
+    assert below_row(on_local)[100:] == ["and 30 more failed", DISMISSAL]
 
 
 @three_kinds
@@ -141,13 +145,16 @@ def test_a_call_that_only_waits_for_its_item_counts_the_marks_of_others_in_any_o
 
 @pytest.mark.deep
 @three_kinds
-def test_of_two_lists_that_with_more_work_counts_and_the_report_of_a_dead_call_does_not(anywhere):
+def test_of_two_lists_that_with_more_work_counts_and_of_a_dead_call_only_the_failures_stay(anywhere):
     await_output(each.start(anywhere, ["a", "slow1"], *WORK), ["slow1"])
-    other = await_output(each.start(anywhere, ["bad", "slow2", "b", "c"], *SHORT_LEASE, *WORK), ["slow2"])
+    other = await_output(each.start(anywhere, ["bad", "slow2", "slow3", "b"], *SHORT_LEASE, *WORK), ["slow2"])
     await_counts(anywhere, 0, 4, 1)
+    # A call keeps its failures just after it has stored its report, so only the next report shows that it has done so.
+    anywhere.let("slow2")
+    await_counts(anywhere, 1, 4, 1)
     wipe_out(other)
-    await_counts(anywhere, 1, 2, 0)
-    assert below_row(anywhere) == []
+    await_counts(anywhere, 1, 2, 1)
+    assert failed_items(anywhere) == ["bad"] and below_row(anywhere)[1:] == [DISMISSAL]
 
 
 @pytest.mark.deep

@@ -131,5 +131,5 @@ def test_a_redlock_needs_a_majority(make_klock, tmp_path, request):
 def test_wrong_usage(on_local):
     for line in ("pause n", "pause --for 1h", "pause n --for 0", "pause --key k n m --for 1h", "resume", "jobs --forget", "jobs --forget a b",
                  "jobs --check --json", "run --expect soon n true", "flock --expect 1h 0", "flock --job j 0", "flock --output o 0",
-                 "run --job a{ n true", "jobs --failed --forget n", "pause n --for 1h -w soon"):
+                 "run --job a{ n true", "jobs --failed --forget", "pause n --for 1h -w soon"):
         assert on_local.run(*line.split()).status == 64, line

@@ -68,13 +68,13 @@ def test_a_short_success_stores_nothing_and_a_long_one_removes_its_report(behind
 
 
 @pytest.mark.deep
-def test_a_thousand_failing_calls_leave_no_more_reports_than_ten(behind):
+def test_a_thousand_failing_calls_leave_no_more_than_two_hundred_do(behind):
     def fail(first, last):
         loop = shells.start(behind.klock, f"for i in $(seq {first} {last}); do echo $i | klock each -q n false; done; true")
         assert loop.wait(280) == 0
         return behind.sizes()
 
-    assert fail(1001, 1010) == fail(1011, 2000) and failed_items(behind.klock) == ["2000"]
+    assert fail(1001, 1200) == fail(1201, 2000) and failed_items(behind.klock) == [str(number) for number in range(2000, 1900, -1)]
     assert behind.klock.run("jobs", "--forget", "n").status == 0 and behind.sizes() == []
 
 
@@ -142,10 +142,17 @@ def test_an_unchanged_report_is_not_stored_again_and_a_fruitless_recount_takes_t
         assert 2000 <= sum('"GET"' in line for line in monitor.settle(redis)) <= 2 * 2000
 
 
-def test_an_exclusive_hold_costs_status_no_look_at_reports_and_a_successful_job_costs_jobs_none(on_redis, redis):
+def test_a_successful_job_costs_jobs_a_look_at_reports_only_if_it_is_a_batch(on_redis, redis):
+    assert each.run(on_redis, "a", "true").status == 0 and on_redis.run("run", "--expect", "1h", "plain", "true").status == 0
+    with redis.monitor() as monitor:
+        assert set(jobs(on_redis)) == {"n", "plain"}
+        looks = [line for line in monitor.settle(redis) if " report " in line]
+        assert len(looks) == 2 and all("{klock:n}" in line for line in looks)
+
+
+def test_an_exclusive_hold_costs_status_no_look_at_reports(on_redis, redis):
     assert each.run(on_redis, "a", "true").status == 0
     with redis.monitor() as monitor:
-        assert on_redis.run("jobs").status == 0
         on_redis.hold("n")
         assert on_redis.state("n")["batch"] is None and on_redis.run("watch", "--once").status == 0
         assert not any(" report " in line for line in monitor.settle(redis))
@@ -175,13 +182,13 @@ def test_the_local_store_removes_the_old_reports_of_dead_calls_and_of_retired_jo
     assert {path.stem for path in local_directory.glob("*.report")} == {"klock:n~ba9876543210", "klock:m~other", "klock:n~failed"}
 
 
-def test_users_of_a_sticky_directory_replace_each_others_last_reports(host):
+def test_users_of_a_sticky_directory_change_each_others_last_reports(host):
     script = "echo {} | klock each -q --url local:/var/lib/work/all n false; true"
     assert shells.run(host.root, "mkdir -m 1777 /var/lib/work/all; " + script.format("a")).status == 0
     assert shells.run(host.nobody, script.format("b")).status == 0
-    assert [one["item"] for one in host.root.state("n", "--url", "local:/var/lib/work/all")["batch"]["failures"]] == ["b"]
+    assert [one["item"] for one in host.root.state("n", "--url", "local:/var/lib/work/all")["batch"]["failures"]] == ["b", "a"]
 
 
-def test_the_report_of_a_host_whose_clock_is_ahead_ends_with_the_next_success(on_redis, wrong_clock):
+def test_the_report_of_a_host_whose_clock_is_ahead_ends_when_its_item_is_done(on_redis, wrong_clock):
     assert each.run(on_redis, ["bad"], *WORK, env=wrong_clock(7200)).status == 123 and failed_items(on_redis) == ["bad"]
-    assert each.run(on_redis, [], "true").status == 0 and batch(on_redis) is None
+    assert each.run(on_redis, ["bad"], "true").status == 0 and batch(on_redis) is None

@@ -5,6 +5,7 @@ import re
 import shlex
 
 import pytest
+from support import shells
 
 
 def refusal(klock, line):
@@ -151,11 +152,19 @@ def test_a_word_that_became_the_name(on_local, words, status, advice):
 
 @pytest.mark.every_case
 @pytest.mark.parametrize("option, advice", [
-    ("-I {}", "write {} for the item"), ("-I%", "write {} for the item"), ("-n1", "gets one item"), ("-0n10", "gets one item"), ("-L 1", "gets one item"),
-    ("--max-args=1", "gets one item"), ("-r", "an empty list runs nothing"), ("-a list", "<FILE"), ("--halt now,fail=1", "--max-failures"),
-    ("--joblog log", "the store keeps the marks"), ("--resume", "the same line again"), ("-j4", "-P N"), ("--force", "--clear")])
+    ("-i", "write {} for the item"), ("--replace=%", "use -I STR"), ("-n1", "gets one item"), ("-0n10", "gets one item"),
+    ("-L 1", "gets one item"), ("--max-args=1", "gets one item"), ("-a list", "<FILE"), ("--halt now,fail=1", "--max-failures"),
+    ("--joblog log", "the store keeps the marks"), ("--resume", "the same line again"), ("--jobs 4", "-P N"), ("--force", "--clear")])
 def test_an_option_of_xargs_or_parallel_gets_advice_before_and_after_the_name(on_local, option, advice):
     for words in [*option.split(), "n"], ["n", *option.split()]:
         done = on_local.run("each", *words, "echo")
         assert done.status == 64 and advice in done.err and "klock each NAME COMMAND" in done.err and "password" not in done.err
     assert advice not in on_local.run("run", *option.split(), "n", "echo").err
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("option, word", [("-I {}", "{}"), ("-I%", "%"), ("-r", "{}"), ("-j4", "{}")])
+def test_an_option_that_each_shares_with_xargs_or_parallel_works_before_and_after_the_name(on_local, option, word):
+    for item, words in ("a", f"{option} n"), ("b", f"n {option}"):
+        done = shells.run(on_local, f"echo {item} | klock each {words} echo {word}.txt")
+        assert (done.status, done.out, done.err) == (0, f"{item}.txt\n", "")

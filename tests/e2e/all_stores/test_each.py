@@ -33,7 +33,7 @@ def test_a_second_call_does_only_what_is_left_and_logs_nothing_for_the_rest(anyw
 @everywhere
 def test_items_of_any_bytes_reach_the_command_and_have_marks_of_their_own(anywhere):
     items = [b"Orders March.csv", b"Orders%20March.csv", b"a\nb\r", b"\xff\x1b[0m", b"'; DROP TABLE x; --", b"$(false) {} \\ $1", b"-n",
-             "caf\u00e9".encode(), "cafe\u0301".encode(), b"a", b"./a", b"x" * 4095 + b"1", b"x" * 4095 + b"2"]
+             "caf\u00e9".encode(), "cafe\u0301".encode(), b"a", b" a", b"../a", b"x" * 4095 + b"1", b"x" * 4095 + b"2"]
     text = b"\0".join(items) + b"\0"
     done = each.run(anywhere, text, "-0", "--", "sh", "-c", 'test "$1" = "$KLOCK_ITEM" && printf "%s\\0" "$1"', "sh")
     assert (done.status, done.out.encode(errors="surrogateescape"), done.err) == (0, text, "")
@@ -165,9 +165,11 @@ def test_a_dry_run_lists_each_item_in_order_and_changes_nothing(anywhere):
 
 
 @everywhere
-def test_an_empty_list_is_a_success_also_in_a_job_with_an_expectation(anywhere):
+def test_an_empty_list_is_a_success_but_the_job_stays_failed_until_its_failed_item_is_done(anywhere):
     assert each.run(anywhere, "a", "--expect", "1h", "false").status == 123
-    assert each.run(anywhere, [], "false").status == 0 and story(anywhere) == ["ok", "exit 123", "exit 0"]
+    assert each.run(anywhere, [], "false").status == 0 and story(anywhere) == ["failed", "exit 123", "exit 0"]
+    assert each.run(anywhere, "a", "true").status == 0
+    assert each.run(anywhere, [], "false").status == 0 and story(anywhere) == ["ok", "exit 123"] + ["exit 0"] * 3
 
 
 @everywhere
@@ -219,13 +221,13 @@ def test_a_paused_item_is_left_and_the_others_are_done(on_local):
     assert (done.status, done.out) == (75, "b\n")
 
 
-def test_the_item_replaces_braces_in_arguments_but_not_in_a_shell_string(on_local):
+def test_the_item_replaces_braces_in_arguments_and_in_a_shell_string(on_local):
     assert each.run(on_local, ["x{}"], "echo", "{}.{}", "y").out == "x{}.x{} y\n"
-    assert each.run(on_local, "a", "-c", "echo {} $# $KLOCK_NAME; readlink /proc/self/fd/0").out == "{} 0 n:a\n/dev/null\n"
+    assert each.run(on_local, "a", "-c", "echo {} $# $KLOCK_NAME; readlink /proc/self/fd/0").out == "a 1 n:a\n/dev/null\n"
 
 
 def test_an_item_that_cannot_be_started_has_failed(on_local):
-    done = each.run(on_local, ["./missing", "true"], "{}")
+    done = each.run(on_local, ["./missing", "true"], "--", "{}")
     assert done.status == 123 and done.err.count("\n") == 1 and "cannot run ./missing" in done.err
     assert states(on_local, ["./missing", "true"]) == ["pending", "done"]
     assert each.run(on_local, "a", "--output", "missing/log", "true").status == 73
@@ -240,14 +242,13 @@ def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
 
 @pytest.mark.every_case
 @pytest.mark.parametrize("line, status, cause", [
-    ("printf 'a\\nb\\0' | klock each n echo", 65, "NUL"), ("printf 'a\\n%4097s' | klock each n echo", 65, "line 2"),
-    ("klock each -0 n echo </dev/zero", 65, "256 MiB"), ("klock each n echo <.", 65, "directory"), ("klock each n echo <&-", 65, "cannot read"),
+    ("printf 'a\\nb\\0' | klock each n echo", 65, "NUL"), ("printf 'a\\n%102401s' | klock each n echo", 65, "line 2"),
+    ("klock each -0 n echo </dev/zero", 65, "1 GiB"), ("klock each n echo <.", 65, "directory"), ("klock each n echo <&-", 65, "cannot read"),
     ("klock each -P 0 n echo", 64, "1 to 256"), ("klock each -P 257 n echo", 64, "1 to 256"), ("klock each n", 64, "klock each NAME COMMAND"),
     ("klock each $(printf %0121d) echo", 64, "120 bytes"), ("klock each --key k n echo", 64, "--key"),
     ("klock each --max-failures 0 n echo", 64, "above 0"), ("klock each --max-failures 5% n echo", 64, "above 0"),
     ("klock each --clear n echo", 64, "runs nothing"), ("klock each --clear n -c echo", 64, "runs nothing"),
-    ("klock each --clear n in/a.csv", 64, "klock each --clear NAME <LIST"),
-    ("klock each --changed --once $(printf %0149d) n echo", 64, "148 bytes")])
+    ("klock each --clear n in/a.csv", 64, "klock each --clear NAME <LIST")])
 def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
     done = shells.run(on_local, line)
     assert (done.status, done.out) == (status, "") and cause in done.err and on_local.run("log").out == ""

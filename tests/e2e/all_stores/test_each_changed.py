@@ -5,7 +5,7 @@ import os
 import pathlib
 
 import pytest
-from support import each, every_kind
+from support import each, every_kind, shells
 from support.each import GATED, await_output, states
 from support.every_kind import on
 from support.proc import holds_for, wait_until
@@ -32,8 +32,8 @@ def load(klock, items, *words):
     return "".join(done.out.split())
 
 
-def keys(klock, items, *words):
-    return [item["once"] for item in json.loads(each.run(klock, items, "--changed", "--dry-run", "--json", *words).out)]
+def keys_and_versions(klock, items, *words):
+    return [(item["once"], item["version"]) for item in json.loads(each.run(klock, items, "--changed", "--dry-run", "--json", *words).out)]
 
 
 @everywhere
@@ -46,19 +46,20 @@ def test_a_file_is_done_again_if_its_size_or_a_nanosecond_of_its_time_differs(an
     assert states(anywhere, "abc", "--changed") == ["pending", "done", "pending"]
     assert [load(anywhere, "abc") for _ in range(2)] == ["ac", ""]
     send(anywhere, "a")
-    assert load(anywhere, "abc") == "", "a version that comes back is done"
+    assert [load(anywhere, "abc") for _ in range(2)] == ["a", ""], "only the version that was done last counts"
 
 
 @everywhere
-def test_the_key_of_a_mark_has_the_round_and_the_version(anywhere):
+def test_the_key_of_a_mark_is_the_round_whatever_the_version(anywhere):
     send(anywhere, "a", "12345", ns=1_798_761_600_000_000_042)
     send(anywhere, "old", ns=-1)
-    assert keys(anywhere, ["a", "old", "missing", "."]) == ["done@5@1798761600.000000042", "done@0@-1.999999999", None, None]
-    longest = "r" * 148
-    assert keys(anywhere, "a", "--once", longest) == [longest + "@5@1798761600.000000042"]
+    versions = ["5@1798761600.000000042", "0@-1.999999999", None, None]
+    assert keys_and_versions(anywhere, ["a", "old", "missing", "."]) == [("done", version) for version in versions]
+    longest = "r" * 200
+    assert keys_and_versions(anywhere, "a", "--once", longest) == [(longest, versions[0])]
     assert each.run(anywhere, "a", "echo").out == "a\n"
-    assert [load(anywhere, "a", *words) for words in ([], ["--once", longest], ["--once", longest])] == ["a", "a", ""]
-    assert anywhere.run("once", "clear", "n:a", *keys(anywhere, "a")).status == 0 and load(anywhere, "a") == "a"
+    assert [load(anywhere, "a", *words) for words in ([], ["--once", longest], ["--once", longest])] == ["", "a", ""]
+    assert anywhere.run("once", "clear", "n:a", "done").status == 0 and load(anywhere, "a") == "a"
 
 
 def test_a_link_has_the_version_of_its_target(on_local):
@@ -118,9 +119,8 @@ def test_a_missing_file_is_left_without_a_wait_and_anything_but_a_file_fails(any
 @pytest.mark.parametrize("work, cause", [("rm a; mkdir a", "not a regular file"), ("rm a; ln -s a a", "symbolic links"), ("echo >>a; exit 3", "exit 3")])
 def test_a_load_that_fails_or_leaves_no_regular_file_fails_its_item(on_local, work, cause):
     send(on_local, "a")
-    (key,) = keys(on_local, "a")
     done = each.run(on_local, "a", "--changed", "-c", work)
-    assert (done.status, done.err.count("\n")) == (123, 1) and cause in done.err and on_local.run("once", "show", "n:a", key).status == 1
+    assert (done.status, done.err.count("\n")) == (123, 1) and cause in done.err and on_local.run("once", "show", "n:a", "done").status == 1
 
 
 @three_kinds
@@ -198,22 +198,25 @@ def test_clear_removes_the_marks_of_the_listed_items_in_one_round(anywhere):
 
 
 @three_kinds
-def test_clear_gives_1_if_a_list_had_no_mark_of_this_version(anywhere):
+def test_clear_gives_1_if_a_list_had_no_mark_of_this_round(anywhere):
     assert each.run(anywhere, "a", "--clear").status == 1 and each.run(anywhere, [], "--clear").status == 0
     send(anywhere, "a")
     assert load(anywhere, "a") == "a"
-    done = each.run(anywhere, "a", "--clear", "--json")
-    assert (done.status, json.loads(done.out)) == (1, {"cleared": 0, "items": 1}) and "--once and --changed" in done.err
+    done = each.run(anywhere, "a", "--clear", "--once", "other", "--json")
+    assert (done.status, json.loads(done.out)) == (1, {"cleared": 0, "items": 1}) and "--once as in the line" in done.err
     assert each.run(anywhere, "xa", "--clear", "--changed").out == "cleared 1 of 2 items\n" and load(anywhere, "a") == "a"
 
 
 @pytest.mark.every_case
-@pytest.mark.parametrize("items, told", [(["x", "y"], "2 files are missing, such as 'x'"), (["a", "x"], "1 file is missing: 'x'"),
-                                         (["a/x"], "cannot examine 'a/x': Not a directory"), (["a"], "no item has a mark")])
-def test_if_clear_finds_no_version_of_a_file_it_says_why(on_local, items, told):
-    send(on_local, "a")
-    done = each.run(on_local, items, "--clear", "--changed")
-    assert (done.status, done.err.count("\n")) == (1, 1) and told in done.err and ("no item" in done.err) == (items == ["a"])
+@pytest.mark.parametrize("words", [[], ["--changed"]])
+@pytest.mark.parametrize("change", ["true", "echo more >>d/a", "rm d/a", "rm -r d; touch d"])
+def test_clear_finds_the_mark_whatever_has_become_of_the_file(on_local, change, words):
+    pathlib.Path(on_local.directory, "d").mkdir()
+    send(on_local, "d/a")
+    assert load(on_local, ["d/a"]) == "d/a" and shells.run(on_local, change).status == 0
+    first, second = (each.run(on_local, ["d/a"], "--clear", *words) for _ in range(2))
+    assert (first.status, first.out, first.err) == (0, "cleared 1 of 1 item\n", "")
+    assert (second.status, second.err.count("\n")) == (1, 1) and "no item has a mark" in second.err
 
 
 @three_kinds

@@ -39,7 +39,7 @@ def test_max_hold_counts_anew_for_each_item(on_local):
 
 
 def test_each_item_gets_its_own_program_and_words_however_long_they_are(on_local):
-    assert each.run(on_local, ["echo", "basename", "dirname"], "{}", "a/b").out == "a/b\nb\na\n"
+    assert each.run(on_local, ["echo", "basename", "dirname"], "--", "{}", "a/b").out == "a/b\nb\na\n"
     items = ["a", "b" * 4000, "c", "d"]
     assert each.run(on_local, items, "--once", "long", "echo", "{}" * 9).out.split() == [item * 9 for item in items]
 

@@ -112,11 +112,11 @@ def test_the_failures_are_stored_even_if_the_dispatcher_is_killed(on_local):
 
 
 @pytest.mark.every_case
-@pytest.mark.parametrize("words", [["load {}"], ["./bin/load {}"], ["FILE={}", "load"], ["cd", "{}"], ["-c", "load", "{}"]])
-def test_the_advice_for_a_shell_command_offers_no_line_to_copy(on_local, words):
+@pytest.mark.parametrize("words", [["ingest {}"], ["./bin/ingest {}"], ["FILE={}", "ingest"], ["cd", "{}"], ["-c", "ingest", "{}"]])
+def test_the_advice_for_a_shell_command_repeats_neither_the_command_nor_the_item(on_local, words):
     advice = each.run(on_local, ["a.csv"], *words).err.rpartition(f"({on_local.url}); ")[2]
-    assert "-c" in advice and 'write "$KLOCK_ITEM" for the item' in advice and "in single quotes" in advice
-    assert not any(word in advice for word in ("a.csv", "load", "cd"))
+    assert "-c" in advice and ("in single quotes" if "-c" in words else "as in -c 'load {} >{}.log'") in advice
+    assert not any(word in advice for word in ("a.csv", "ingest", "cd"))
 
 
 def test_clear_without_a_list_is_advised_to_use_a_pipe_but_no_command(on_local):
@@ -126,8 +126,10 @@ def test_clear_without_a_list_is_advised_to_use_a_pipe_but_no_command(on_local):
 
 def test_the_advice_for_an_item_that_is_the_program_says_so_and_offers_no_line_with_that_item(on_local):
     on_local.let("first.sh")
-    advice = each.run(on_local, ["first.sh"], "{}").err
-    assert "'n' is the batch's name, and the item is the program" in advice and "write ./ before its name" in advice
+    refused = each.run(on_local, ["first.sh"], "{}")
+    assert refused.status == 64 and "'n' was taken as the batch's name, so each item would run as a program" in refused.err
+    assert "put -- before" in refused.err and "first.sh" not in refused.err
+    assert "write ./ before its name" in each.run(on_local, ["first.sh"], "--", "{}").err
 
 
 @pytest.mark.parametrize("fault, status", [("chmod 500 disk/klock/once", 77), ("chmod 500 disk/klock; mv disk/klock/once disk", 77),
@@ -146,13 +148,14 @@ def test_without_a_place_for_marks_no_item_starts_but_a_finished_batch_succeeds(
     assert call("ab") == (status, "") and call([] if "mv" in fault else "a") == (0, "")
 
 
-def test_on_a_terminal_a_warning_comes_first_and_the_line_runs_unchanged(on_local):
+def test_on_a_terminal_as_in_a_script_a_line_gets_its_item_or_is_refused_and_never_a_warning(on_local):
     line = "echo a | klock each {} n -c 'echo {{}}'"
-    warning = 'klock: n: warning: {} is not replaced in the string of -c; write "$KLOCK_ITEM" there; --clear undoes marks'
-    assert shown(on_local, line.format("--dry-run")) == [warning, "pending a"]
-    assert shown(on_local, line.format("-q --once q")) == ["{}"]
-    assert shown(on_local, line.format("--once pipe") + " 2>&1 | cat") == ["{}"]
-    assert shown(on_local, line.format(""))[::2] == [warning, "{}"]
-    assert "::: on unchanged" in shown(on_local, "klock each n echo ::: a b")[0]
-    assert "the batch is called 1" in shown(on_local, "echo a | klock each -n 1 true")[0]
-    assert "warning" not in "".join(shown(on_local, "echo a | klock each --nonblock 1 true"))
+    assert shown(on_local, line.format("--dry-run")) == ["pending a"]
+    assert shown(on_local, line.format("-q --once q")) == ["a"]
+    assert shown(on_local, line.format("--once pipe") + " 2>&1 | cat") == ["a"]
+    assert [text for text in shown(on_local, line.format("")) if " done" not in text] == ["a"]
+    for refused, cause in ("klock each n echo ::: a b", "no items after :::"), ("echo a | klock each -n 1 true", "-n takes no value"):
+        for redirection in "", " 2>&1 | cat":
+            message, status = shown(on_local, f"set -o pipefail; {refused}{redirection}; echo $?")
+            assert cause in message and status == "64"
+    assert shown(on_local, "echo a | klock each --nonblock 1 true")[-1] == "klock: 1: 1 done now, 0 done before or by others, 0 failed, 0 left"

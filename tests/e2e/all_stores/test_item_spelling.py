@@ -21,8 +21,8 @@ def lock_of(klock, item):
     return json.loads(each.run(klock, [item], "--dry-run", "--json").out)[0]["name"]
 
 
-def record_job(klock, name="n"):
-    assert klock.run("run", name, "true").status == 0
+def record_batch(klock, name="n"):
+    assert each.run(klock, [], "true", name=name).status == 0
 
 
 @three_kinds
@@ -43,28 +43,28 @@ def test_a_hung_item_is_found_paused_and_stopped_for_good_by_its_own_spelling(an
 @pytest.mark.parametrize("item", ["a b", "März", "Ma\u0308rz", "50%", "a%41", "a%2f", "a~", " a\tb", "{a}", "x:y z", "/a b", "a[1]?", "x" * 199,
                                   "a/" * 2000, "a~" + "0" * 40])
 def test_the_own_and_the_encoded_spelling_of_a_free_item_mean_one_lock(on_local, item):
-    record_job(on_local)
+    record_batch(on_local)
     lock = lock_of(on_local, item)
     assert lock != f"n:{item}" and [on_local.state(name)["name"] for name in (f"n:{item}", lock)] == [lock, lock]
 
 
-def test_without_a_job_that_has_run_a_name_keeps_its_meaning(on_local):
+def test_without_a_batch_that_has_run_a_name_keeps_its_meaning(on_local):
     pause(on_local)
     assert on_local.state("n:März")["name"] == "n:März"
     assert [on_local.run(*words, "n:a b").status for words in (["status"], ["force-release", "-y"], ["pause", "--for", "1h"], ["resume"])] == [64] * 4
 
 
-def test_the_longest_job_before_a_colon_is_the_batch(on_local):
-    record_job(on_local)
+def test_the_longest_batch_before_a_colon_has_the_item(on_local):
+    record_batch(on_local)
     assert on_local.state("n:ä:ö")["name"] == "n:%C3%A4:%C3%B6"
-    record_job(on_local, "n:ä")
+    record_batch(on_local, "n:ä")
     assert on_local.state("n:ä:ö")["name"] == "n:ä:%C3%B6" and on_local.state("n:ä")["name"] == "n:ä"
 
 
 @three_kinds
 @pytest.mark.parametrize("options", [[], ["--key", "other"]])
 def test_a_lock_in_use_keeps_its_name(anywhere, options):
-    record_job(anywhere)
+    record_batch(anywhere)
     holder = anywhere.hold("n:März", *options)
     assert anywhere.state("n:März")["holders"][0]["pid"] == holder.pid
     pause(anywhere, "n:März")
@@ -74,8 +74,8 @@ def test_a_lock_in_use_keeps_its_name(anywhere, options):
 
 
 def test_a_file_a_pattern_and_a_key_keep_their_meaning(on_local):
-    record_job(on_local)
-    record_job(on_local, "n:1")
+    record_batch(on_local)
+    record_batch(on_local, "n:1")
     on_local.let("n:a b")
     assert on_local.state("n:a b")["name"].startswith("flock:") and on_local.state("n:ä", "--key", "k")["key"] == "k"
     assert on_local.state("n:*")["name"] == "n:*"
@@ -85,7 +85,7 @@ def test_a_file_a_pattern_and_a_key_keep_their_meaning(on_local):
 
 @three_kinds
 def test_pause_and_resume_also_act_on_the_typed_name_if_that_is_valid(anywhere):
-    record_job(anywhere)
+    record_batch(anywhere)
 
     def refusals():
         return [anywhere.run("run", "-n", name, "true").status == 75 for name in ("n:M%C3%A4rz", "n:März")]
@@ -108,7 +108,7 @@ def test_only_the_forced_release_of_an_item_says_that_it_may_start_again(anywher
 
 
 def test_the_rights_for_reading_and_for_locking_each_suffice(on_redis, redis, make_klock):
-    record_job(on_redis)
+    record_batch(on_redis)
     holder = on_redis.hold("n:a%20b")
     for kind in "read", "lock":
         redis.client().execute_command("ACL", "SETUSER", kind, "on", "nopass", *KEYS, *rights(kind))

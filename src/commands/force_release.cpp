@@ -55,7 +55,7 @@ class ForcedRelease {
  private:
   Result<LockState> choose_lock() {
     KLOCK_TRY(item, item_spelled_as(context_, request_.name, request_.key));
-    is_item_ = !item.empty();
+    is_item_ = !item.empty() && item.front().name != request_.name;
     KLOCK_TRY(lock, is_item_ ? item.front()
                              : lock_to_inspect(context_.settings.prefix.value, request_.name, request_.key));
     lock_ = std::move(lock);

@@ -81,6 +81,7 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
       if (failure.key != report.round) json.add("key", failure.key);
       if (failure.host != report.host) json.add("host", failure.host, k_longest_report_name);
       json.add("time_ms", failure.time_ms + offset_ms);
+      if (failure.mark_ms != 0) json.add("mark_ms", failure.mark_ms);
       if (!failure.output.empty()) json.add("output", job_field(shortened(failure.output, longest)));
       if (!failure.output_file.empty()) json.add("file", job_field(shortened(failure.output_file, longest)));
       text += json.ascii_text() + '\n';
@@ -125,7 +126,8 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
         {job_text(line.text("item")), job_text(line.text("cause")), batch.name + ':' + lock,
          line.has("key") ? line.text("key") : report.round + line.text("version"),
          line.has("host") ? line.text("host") : report.host, report_time(line, "time_ms"),
-         shortened(job_text(line.text("output")), k_longest_output), job_text(line.text("file"))});
+         shortened(job_text(line.text("output")), k_longest_output), job_text(line.text("file")),
+         line.number("mark_ms")});
   }
   const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
                         !report.round.empty() && count("listed") == report.failures.size();

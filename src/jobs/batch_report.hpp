@@ -55,6 +55,7 @@ struct ItemFailure {
   std::int64_t time_ms = 0;
   std::string output = {};       // the last lines of the attempt, with --output-dir; "": none
   std::string output_file = {};  // the path on `host` of an output that is not stored; never opened
+  std::int64_t mark_ms = 0;  // the time in a mark under `key` that was for another file or version; 0: none
 
   bool operator==(const ItemFailure&) const = default;
 };

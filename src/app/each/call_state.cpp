@@ -43,7 +43,7 @@ void CallState::take_counts(const Batch& batch, const Schedule& schedule) {
 }
 
 void CallState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                            std::string_view item, const ItemResult& result) {
+                            std::string_view item, const ItemResult& result, std::int64_t mark_ms) {
   const std::string& cause = result.cause;
   ++version_;
   take_counts(batch, schedule);
@@ -52,7 +52,7 @@ void CallState::add_failure(const Batch& batch, const Schedule& schedule, const 
     std::shift_left(failures.begin(), failures.end(), 1);
   else
     ++listed;
-  Failure& failure = failures.at(listed - 1) = {batch.position_of(item), BootClock::now()};
+  Failure& failure = failures.at(listed - 1) = {batch.position_of(item), BootClock::now(), mark_ms};
   put_text(failure.cause, shortened(cause, k_longest_part));
   put_text(failure.output, result.output);
   ++version_;
@@ -78,8 +78,15 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   report.estimate = progress.estimate;
   for (const Failure& failure : std::span(progress.failures).first(progress.listed)) {
     const std::string_view item = batch.items.at(failure.position);
-    report.failures.push_back({masked_urls(item), failure.cause.data(), batch.names.lock_of(item).name,
-                               batch.round, report.host, boot_ms(failure.time), failure.output.data()});
+    report.failures.push_back({masked_urls(item),
+                               failure.cause.data(),
+                               batch.names.lock_of(item).name,
+                               batch.round,
+                               report.host,
+                               boot_ms(failure.time),
+                               failure.output.data(),
+                               {},
+                               failure.mark_ms});
     if (!batch.stored_directory.empty())
       report.failures.back().output_file = batch.stored_directory + '/' + batch.names.output_name_of(item);
   }

@@ -15,9 +15,9 @@ class CallState {
  public:
   // Call it only once the marks have been read.
   void update(const Batch& batch, const Schedule& schedule);
-  // Call it after the schedule has heard of the failure.
+  // Call it after the schedule has heard of the failure. See ItemFailure for `mark_ms`.
   void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                   std::string_view item, const ItemResult& result);
+                   std::string_view item, const ItemResult& result, std::int64_t mark_ms);
 
   // For a list that is refused after the marks have been read.
   void set_refusal(const std::string& message);
@@ -41,6 +41,7 @@ class CallState {
   struct Failure {
     std::size_t position = 0;  // in the list
     Instant time{};
+    std::int64_t mark_ms = 0;
     std::array<char, k_longest_part + 1> cause{};
     std::array<char, k_longest_output + 1> output{};
   };

@@ -14,6 +14,7 @@
 #include "util/random.hpp"
 #include "util/text/join.hpp"
 
+#include <map>
 #include <set>
 
 namespace klock {
@@ -131,7 +132,9 @@ class Dispatcher {
       return {};
     KLOCK_TRY(found, std::move(inspection));
     for (std::size_t i = 0; i < found.states.size(); ++i) {
-      is_list_known_ |= found.has_mark || found.states[i] == ItemState::running;
+      const ItemMark& mark = found.marks[i];
+      is_list_known_ |= mark.name || found.locks[i].occupancy != Occupancy::free;
+      if (mark.name && !mark.is_done) other_marks_[items[i].data()] = mark.since_wall_ms;
       if (found.states[i] == ItemState::pending && earlier_paused_.contains(items[i].data())) {
         KLOCK_TRY(marks, read_all_marks(batch_, context_, {items[i]}, interrupt_));
         if (marks.front().has_earlier_pause) found.states[i] = ItemState::paused;
@@ -213,8 +216,10 @@ class Dispatcher {
       on_error(*result.error);
     else if (result.end != ItemEnd::untried)
       on_store_works();
+    const auto other_mark = other_marks_.extract(item.data());
     if (result.end == ItemEnd::failed)
-      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result);
+      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result,
+                         other_mark ? other_mark.mapped() : 0);
     if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
         (!first_changed_ || is_earlier_item(item, first_changed_->first)))
       first_changed_ = {item, result.end};
@@ -324,7 +329,8 @@ class Dispatcher {
   Backoff outage_pauses_ = k_outage_pauses;
   bool can_mark_ = false;
   bool can_extend_ = true;
-  bool is_list_known_ = false;            // an item has a mark, or was running
+  bool is_list_known_ = false;                       // an item has a mark, or was running
+  std::map<const char*, std::int64_t> other_marks_;  // of the inspected items: see ItemFailure::mark_ms
   std::set<const char*> earlier_paused_;  // the items with ItemMark::has_earlier_pause at the start
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
   Items rewritten_;

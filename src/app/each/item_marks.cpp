@@ -119,12 +119,16 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
   inspection.is_drained = drain_request && marks.back().is_done;
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
-    inspection.has_mark |= marks[i].name.has_value();
-    inspection.states.push_back(marks[i].is_done                    ? ItemState::done
-                                : lock.occupancy != Occupancy::free ? ItemState::running
-                                : lock.pause                        ? ItemState::paused
-                                                                    : ItemState::pending);
+    const FileState* const file = batch.file_of(items[i]);
+    // Nobody waits for a file that could not be started anyway.
+    inspection.states.push_back(marks[i].is_done                       ? ItemState::done
+                                : file != nullptr && !file->is_regular ? ItemState::pending
+                                : lock.occupancy != Occupancy::free    ? ItemState::running
+                                : lock.pause                           ? ItemState::paused
+                                                                       : ItemState::pending);
   }
+  inspection.marks = std::move(marks);
+  inspection.marks.resize(items.size());
   return inspection;
 }
 

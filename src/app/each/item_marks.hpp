@@ -32,7 +32,7 @@ struct Inspection {
   std::optional<Pause> pause;             // of NAME
   std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
   bool is_drained = false;
-  bool has_mark = false;  // one of the items has one, even if it is not done
+  ItemMarks marks = {};  // one for each item
 };
 
 // Reads the locks, and then the new marks in one request with `drain_request`.

@@ -242,8 +242,9 @@ Result<ItemResult> item_steps(const Batch& batch, Run& run, RunRequest& request,
   run.plan.output_fd = batch.output_fd;
   run.plan.command.kept_fds = {worker.kept_fd};
   plan_later_items(batch, run, request, item);
-  // Under the lock, these two would need a thread for the lease, and a second connection.
-  const FileState file = batch.request.changed ? *batch.file_of(item) : current_file_state(item);
+  // An item on a dead mount must still get to its command, which --max-hold can stop.
+  const FileState file = batch.request.changed ? *batch.file_of(item) : file_state_in_time(item);
+  // Under the lock, this would need a second connection.
   if (batch.request.changed && !replaces) KLOCK_CHECK(note_start(batch, run));
   run.earlier_command = std::move(worker.idle_command);
   KLOCK_TRY(refusal, try_item_lock(batch, run, item));

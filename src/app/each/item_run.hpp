@@ -24,7 +24,8 @@ struct WorkerState {
   std::unique_ptr<GuardedCommand> idle_command = {};
 };
 
-// Blocks until the item's processes have ended and its lock is released, and leaves no thread behind.
+// Blocks until the item's processes have ended and its lock is released, and leaves no thread behind,
+// except that of file_state_in_time().
 ItemResult run_item(const Batch& batch, const Context& context, const SignalReader& signals,
                     std::string_view item, WorkerState& worker);
 

@@ -63,8 +63,9 @@ Result<std::vector<LockName>> item_spelled_as(const Context& context, const std:
     const std::vector<LockName> item = split.names.all_locks_typed_as(split.item);
     KLOCK_TRY(is_batch, is_batch_of(context, name, item));
     if (!is_batch) continue;
-    if (item.empty() || item.front().name == argument) return item;
+    if (item.empty()) break;
     KLOCK_TRY(typed, state_of_name(context, argument));
+    if (typed.lock.key == item.front().key) return item;
     // `klock pause` pauses both.
     KLOCK_TRY(own, typed.pause ? state_of_name(context, item.front().name) : LockState());
     return typed.is_in_use() || (typed.pause && !own.pause) ? none : item;

@@ -52,7 +52,7 @@ Status combine_reports(const Context& context, std::vector<ReportedJob>& found, 
     drop_outdated(reports, *job, !failures.empty());
     job->batch = batch_status(reports, std::move(failures), *job);
     if (!job->batch || job->batch->failed == 0) continue;
-    job->batch->dismissal = context.command("jobs", lock_arguments(job->lock.name, {}, "--forget --failed"));
+    job->batch->dismissal = context.command("jobs", "--forget --failed " + lock_arguments(job->lock.name));
     if (job->state == JobState::ok || job->state == JobState::is_new) job->state = JobState::failed;
   }
   return {};
@@ -90,7 +90,8 @@ Status drop_marked_failures(const Context& context, const FailuresOfBatches& bat
   auto next = marks.begin();
   for (const auto& [batch, failures] : batches)
     for (ItemFailure& failure : std::exchange(*failures, {}))
-      if (const auto& mark = *next++; !mark || mark->since_wall_ms < failure.time_ms)
+      if (const auto& mark = *next++;
+          !mark || (failure.mark_ms != 0 && mark->since_wall_ms == failure.mark_ms))
         failures->push_back(std::move(failure));
   return {};
 }

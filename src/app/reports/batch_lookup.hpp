@@ -16,7 +16,7 @@ Status add_batches(const Context& context, std::vector<JobStatus>& jobs);
 // together need one if none of them has a report.
 Result<Batches> batches_of(const Context& context, const std::vector<LockState>& states, Interrupt interrupt);
 
-// Removes the failures that have got a newer mark under their own key, from the lists of several batches.
+// Removes the failures that have got a new mark under their own key, from the lists of several batches.
 // Takes one request for each 1,000 failures. Without the right to read the marks, all failures stay.
 using FailuresOfBatches = std::vector<std::pair<const LockName*, std::vector<ItemFailure>*>>;
 Status drop_marked_failures(const Context& context, const FailuresOfBatches& batches, Interrupt interrupt);

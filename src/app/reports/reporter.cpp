@@ -43,13 +43,11 @@ void Reporter::keep_reporting() {
     const KeptConnection connection(*context.store);
     // The failures must outlast a call that is killed.
     const bool has_new_failure = report->failed_here != (stored ? stored->failed_here : 0);
-    const bool is_stored =
-        store(context, report->id, *report, context.deadline(), stopped) &&
-        (!has_new_failure ||
-         check(context,
-               keep_failures(context, batch_, *report, {}, context.settings.store_timeout.value, stopped),
-               stopped));
-    stored = is_stored ? report : std::nullopt;
+    const Duration time = context.settings.store_timeout.value;
+    const bool is_kept = !has_new_failure ||
+                         check(context, keep_failures(context, batch_, *report, {}, time, stopped), stopped);
+    stored =
+        store(context, report->id, *report, context.deadline(), stopped) && is_kept ? report : std::nullopt;
     next = now + k_report_interval;
     renewal = now + k_report_renewal;
   }

@@ -20,7 +20,7 @@ from support.screens import ScreenTerminal
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
-DISMISSAL = "a failure stays until its item is done; to dismiss them: klock jobs n --forget --failed"
+DISMISSAL = "a failure stays until its item is done; to dismiss them: klock jobs --forget --failed n"
 
 
 def metrics(klock):

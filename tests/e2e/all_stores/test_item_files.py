@@ -76,7 +76,7 @@ def test_calls_that_race_for_new_versions_load_each_once(anywhere):
     for seconds in 1, 2:
         for name in names:
             write(anywhere, name, name + "\n", seconds)
-        calls = [each.start(anywhere, names, "--changed", "--no-sync", "-P2", "cat") for _ in range(3)]
+        calls = [each.start(anywhere, names, "--changed", "--no-sync", "-P2", "echo") for _ in range(3)]
         assert [call.wait(60) for call in calls] == [0] * 3 and sorted("".join(call.out for call in calls).split()) == sorted(names)
 
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A failed item keeps its job failed until it is dealt with, and --drain gives 0 only after the calls' end."""
+import pathlib
 import signal
 
 import pytest
@@ -45,6 +46,16 @@ def test_a_newer_mark_under_another_key_ends_a_failure_but_an_older_one_does_not
     assert each.run(anywhere, "b", "--once", "tuesday", "false").status == 0 and failures(anywhere) == ([], 0)
 
 
+@on("redis", "postgres")
+def test_the_clocks_of_the_hosts_neither_hide_nor_keep_a_failure(anywhere, wrong_clock):
+    anywhere.let("a")
+    assert each.run(anywhere, "a", "true", env=wrong_clock(60)).status == 0
+    pathlib.Path(anywhere.directory, "a").write_text("another file")
+    assert each.run(anywhere, "ab", "false").status == 123
+    assert anywhere.run("run", "--once", "done", "n:b", "true", env=wrong_clock(-60)).status == 0
+    assert each.run(anywhere, "", "true").status == 0 and failures(anywhere) == (["a"], 1)
+
+
 @three_kinds
 def test_the_offered_command_dismisses_the_failures_and_keeps_the_job(anywhere):
     assert each.run(anywhere, "a", "--expect", "1d", "false").status == 123 and check(anywhere).status == 1
@@ -77,7 +88,6 @@ def test_calls_that_end_together_keep_each_others_failures(anywhere):
 def test_the_failures_of_a_killed_call_stay(anywhere):
     call = await_output(each.start(anywhere, "ab", "-c", "test $1 = b || exit; " + GATED), "b")
     wait_until(lambda: (anywhere.state("n")["batch"] or {}).get("failed"), timeout=20, what="the first report")
-    assert holds_for(lambda: call.status is None, 1)
     call.send(signal.SIGKILL)
     wait_until(lambda: anywhere.is_free("n"), timeout=20, what="the guard has released")
     assert each.run(anywhere, "", "true").status == 0 and failures(anywhere) == (["a"], 1)

@@ -112,6 +112,7 @@ class MarksOfItems:
             return done.out.splitlines()
 
         assert printed([*ITEMS, "new"]) == ["new"]
+        assert printed(["./7", "a.csv", "./Orders March.csv"]) == []
         assert printed(ITEMS[:2], "--once", "monday") == ITEMS[1:2]
         assert json.loads(each.run(store.klock, ITEMS, "--clear", "--json", name="import").out)["cleared"] == len(ITEMS)
         assert printed(ITEMS) == ITEMS
@@ -128,10 +129,63 @@ class MarksOfChangedFiles:
         assert each.run(store.klock, MarksOfChangedFiles.FILES, "--changed", "true", name="load").status == 0
 
     def check(store, _):
-        for script, printed in (MarksOfChangedFiles.WRITE, ""), ("echo corrected >a.csv", "corrected\n"):
+        for script, printed in (MarksOfChangedFiles.WRITE, ""), ("echo corrected >a.csv", "corrected\n"), (MarksOfChangedFiles.WRITE, "a\n"):
             shell(store.klock, script)
             done = each.run(store.klock, MarksOfChangedFiles.FILES, "--changed", "cat", name="load")
             assert (done.status, done.out) == (0, printed), done.err
+
+
+@fact
+class NotesOfFiles:
+    WRITE = "echo k >kept.csv; echo m >moved.csv; touch -d @1798761600.25 kept.csv moved.csv"
+
+    def make(store):
+        needs(store.klock, "each", "--no-run-if-empty")
+        shell(store.klock, NotesOfFiles.WRITE)
+        assert each.run(store.klock, ["kept.csv", "moved.csv"], "-c", "test {} = kept.csv || rm {}", name="inbox").status == 0
+        shell(store.klock, "echo longer >kept.csv")
+        assert each.run(store.klock, ["kept.csv"], "true", name="inbox").status == 123
+
+    def check(store, _):
+        def states(*words):
+            return [line.split()[0] for line in each.run(store.klock, ["kept.csv", "moved.csv"], "--dry-run", *words, name="inbox").out.splitlines()]
+
+        assert [failure["item"] for failure in store.klock.state("inbox")["batch"]["failures"]] == ["kept.csv"]
+        shell(store.klock, NotesOfFiles.WRITE)
+        assert (states(), states("--changed")) == (["done", "pending"], ["done", "done"])
+        shell(store.klock, "echo longer >kept.csv; rm moved.csv")
+        assert states() == states("--changed") == ["pending", "done"]
+
+
+@fact
+class StartOfAnItem:
+    def make(store):
+        needs(store.klock, "each", "--no-run-if-empty")
+        do(store.klock, "run", "--once", "done", "restore:./dump", "true")  # as a mark of 0.6.0
+        shell(store.klock, "touch dump")
+        assert each.run(store.klock, ["dump"], "--changed", "false", name="restore").status == 123
+
+    def check(store, _):
+        assert shown(store.klock, "once", "show", "restore:./dump", "done")["completed"]
+        assert each.run(store.klock, ["dump"], "echo", name="restore").out == "dump\n"
+
+
+@fact
+class KeptFailures:
+    def make(store):
+        klock = store.klock
+        needs(klock, "each", "--no-run-if-empty")
+        for name in "backfill", "dismissed":
+            assert [each.run(klock, item, "--once", key, "false", name=name).status for item, key in (("a", "monday"), ("b", "tuesday"))] == [123] * 2
+        assert each.run(klock, "", "true", name="backfill").status == 0
+        do(klock, "jobs", "--forget", "--failed", "dismissed")
+
+    def check(store, _):
+        klock = store.klock
+        assert story(klock, "dismissed") == ["new", "exit 123", "exit 123"] and story(klock, "backfill")[::3] == ["failed", "exit 0"]
+        assert [part(failure, "item", "host") for failure in klock.state("backfill")["batch"]["failures"]] == [("b", HOST), ("a", HOST)]
+        assert klock.state("backfill:c d")["name"] == "backfill:c%20d"
+        assert each.run(klock, "ab", "true", name="backfill").status == 0 and story(klock, "backfill")[0] == "ok"
 
 
 @fact

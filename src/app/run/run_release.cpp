@@ -17,6 +17,7 @@ constexpr char k_lease_ended_first[] = "the lease ended by itself before the rel
 
 constexpr char k_waiting_to_mark[] = "waiting for the store, to set the mark of --once";
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
+constexpr Duration k_try_after_signal = Milliseconds(300);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
 // Releases the locks of a run, after its processes have ended.
@@ -109,10 +110,11 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
     take_signals();
     if (!given_up_) continue;
-    if (!complete) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
-    // The work would be done again without its marker, so that gets one try that no signal ends.
+    // A signal may come by chance, as when a caller stops its nested run, and must not leave the lock taken
+    // for the rest of the lease. So the release gets one try that no signal ends, which is short unless the
+    // work would be done again without its marker.
     interrupt = {};
-    deadline = std::min(deadline, context_.deadline());
+    deadline = std::min(deadline, complete ? context_.deadline() : BootClock::now() + k_try_after_signal);
   }
 }
 

@@ -95,3 +95,19 @@ def test_only_a_job_that_needed_sigkill_gets_a_line_about_kill_after(on_local, o
     job.send(signal.SIGTERM)
     assert job.wait() == status
     assert [job.err.count(word) for word in ("\n", "SIGTERM", "SIGKILL", " -k")] == [lines] * 4
+
+
+def test_a_signal_between_the_two_requests_of_a_release_leaves_no_hold(on_redis, redis):
+    """A server that lacks the script needs a second request."""
+    job = on_redis.hold("n", command="until test -e go; do sleep 0.02; done")
+    command = job.command
+    redis.freeze()
+    on_redis.let("go")
+    wait_until(lambda: not alive(command), what="the command has ended")
+    assert holds_for(lambda: job.status is None, 0.3)
+    job.send(signal.SIGSTOP)
+    job.send(signal.SIGTERM)
+    redis.thaw()
+    job.send(signal.SIGCONT)
+    job.wait()
+    assert on_redis.is_free("n"), job.err

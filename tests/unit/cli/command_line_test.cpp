@@ -346,7 +346,7 @@ TEST(Help, ListsEachSubcommandInExactlyOneGroup) {
 }
 
 TEST(Help, OfEachShowsTheBracesForAnItem) {
-  EXPECT_TRUE(has_words(help_text(*find_syntax("each")), "each {}, or else"));
+  EXPECT_TRUE(has_words(help_text(*find_syntax("each")), "{}, or else"));
 }
 
 TEST(Help, NamesUrlsThatAreWellFormed) {

@@ -79,7 +79,9 @@ TEST(GuardedCommand, EnvironmentIsAddedAndReplacesTheSameName) {
 }
 
 TEST(GuardedCommand, RefusesAnEnvironmentThatDoesNotFit) {
-  DrivenCommand job({"env=KLOCK_NAME=" + std::string(40'000, 'x'), "will=@/will"}, {"true"});
+  DrivenCommand job({"env=KLOCK_NAME=" + std::string(100'000, 'x'),
+                     "env=KLOCK_ITEM=" + std::string(100'000, 'x'), "will=@/will"},
+                    {"true"});
   EXPECT_EQ(job.exit_code(), 71);
   EXPECT_EQ(slurp(job.out("will")), "will\n");
 }

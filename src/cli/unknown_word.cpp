@@ -54,7 +54,10 @@ constexpr OptionHabit k_option_habits[] = {
     {"i, replace", k_of_batches, "leave it out and write {} for the item, or use -I STR"},
     // The digits are what remains of -n1.
     {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-args, max-lines", k_of_batches,
-     "leave out -n N and -L N: each line is one item, and each command gets one item"},
+     "leave out -n N and -L N: each line is one item, and each command gets one item as one word; to split "
+     "it, use -c 'set -f -- $1; ...'"},
+    {"colsep, C", k_of_batches,
+     "let the shell split the item, as in -c 'IFS=,; set -f -- $1; load \"$1\" \"$2\"'"},
     {"a, arg-file", k_of_batches, "the list comes from standard input: write <FILE"},
     {"halt, halt-on-error", k_of_batches, "use --max-failures N"},
     {"joblog", k_of_batches,

@@ -36,7 +36,7 @@ def effects(kitchen, line, folder):
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 6
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 7
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)

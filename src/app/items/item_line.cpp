@@ -2,6 +2,7 @@
 #include "app/items/item_line.hpp"
 
 #include "util/text/join.hpp"
+#include "util/text/percent.hpp"
 
 #include <libgen.h>
 
@@ -40,6 +41,14 @@ bool has_braced(std::string_view line, std::string_view text) {
 
 bool names_variable(std::string_view text) {
   return text.find("KLOCK_ITEM") != text.npos;
+}
+
+// Whether a letter after `text` would belong to the name of a variable.
+bool ends_in_variable(std::string_view text) {
+  const std::size_t dollar = text.rfind('$');
+  if (dollar == text.npos || text.substr(0, dollar).ends_with('$')) return false;
+  const std::string_view name = text.substr(dollar + 1);
+  return percent_encode_except(name, "_") == name && name.find_first_of("0123456789") != 0;
 }
 
 bool any_placeholder(const Placeholder& /*placeholder*/) {
@@ -87,7 +96,7 @@ bool ItemLine::has_placeholder(bool (*test)(const Placeholder&)) const {
                              [&](const Word& word) { return std::ranges::any_of(word.placeholders, test); });
 }
 
-// Refuses what xargs or GNU parallel would understand, and klock would do in another way.
+// Refuses what klock would do in another way than the line says, as with habits from xargs or GNU parallel.
 Status ItemLine::check_habits(const EachRequest& request) const {
   const auto refuse = [](const std::string& what, const std::string& hint) {
     return failure(ErrorKind::usage, what, hint);
@@ -99,6 +108,12 @@ Status ItemLine::check_habits(const EachRequest& request) const {
     return refuse(
         "'" + request.name + "' was taken as the batch's name, so each item would run as a program",
         "write 'klock each NAME " + request.name + " ...', or put -- before a command that is the item");
+  for (const auto& [text, placeholders] : words_)
+    for (const Placeholder& one : placeholders)
+      if (one.quoting == Quoting::unknown && ends_in_variable(std::string_view(text).substr(0, one.at)))
+        return refuse(
+            "the item would become a part of a variable's name, as klock cannot quote it in that place",
+            "put the name in braces, as in ${name}{}");
   if (request.placeholder) return {};
 
   const std::string own = "; if the braces are meant for the command, choose another placeholder with -I";

@@ -317,7 +317,7 @@ std::vector<Placeholder> placeholders_in_script(std::string_view script, std::sp
 // Each form ends the quotes around it, because single quotes are the only ones that all shells read alike.
 std::string quoted_for(Quoting quoting, std::string_view text) {
   if (quoting == Quoting::none || quoting == Quoting::unknown) return std::string(text);
-  const std::string quoted = single_quoted(text);
+  std::string quoted = single_quoted(text);
   if (quoting == Quoting::unquoted) return quoted;
   if (quoting == Quoting::single_quotes) return quoted.substr(1, quoted.size() - 2);
   return (quoting == Quoting::double_quotes ? "\"" : "\\\"") + quoted + '"';

@@ -131,6 +131,9 @@ def test_random_items_in_random_strings_arrive_whole_or_fail_without_starting(on
             done = subprocess.run([on_local.path, "each", "-0", "--no-sync", f"n{seed}", *words], input=b"\0".join(items), stdout=got, stderr=subprocess.PIPE, check=False,
                                   cwd=on_local.directory, env={**on_local.env, "SHELL": f"/bin/{shell}", "LC_ALL": chance.choice(["C", "C.UTF-8"])})
             got.seek(0)
+            if done.returncode == 64:
+                assert not is_sure and "$empty{}" in script and got.read() == b"", (seed, script, done.stderr)
+                continue
             started = [item for item in items if is_sure or not item.strip(b"a-1.csv")]
             assert got.read() == b"".join(b"S" + value.encode().replace(b"X", item) + b"\0" for item in started), (seed, script, done.stderr)
         assert done.stderr.count(b"a shell could run") == len(items) - len(started), (seed, script)

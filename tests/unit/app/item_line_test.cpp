@@ -98,13 +98,13 @@ TEST(ItemLine, APlaceOfUnknownQuotingLeavesTheRestOfTheScriptUsable) {
 }
 
 TEST(ItemLine, ALineThatWouldNotDoWhatItSaysIsRefused) {
-  for (const char* command :
-       {"x\t{}\t{#}", "x\tout{%}", "x\t:::\ta", "x\t::::\tfile", "x\t{1}\t{2}", "-c\tx {1/.}",
-        "x\t{= s/a/b/ =}", "{}", "{.}.sh\ta", "-c\tfind {} -exec x {} +", "-c\tls | xargs -I{} x"})
+  for (const char* command : {"x\t{}\t{#}", "x\tout{%}", "x\t:::\ta", "x\t::::\tfile", "x\t{1}\t{2}",
+                              "-c\tx {1/.}", "x\t{= s/a/b/ =}", "{}", "{.}.sh\ta", "-c\tfind {} -exec x {} +",
+                              "-c\tls | xargs -I{} x", "-c\tx `y $dir{}`", "ssh\th\tx ${}"})
     EXPECT_EQ(expanded(line_of(command), "a"), "refused") << command;
   EXPECT_EQ(expanded(line_of("-c\tx $1", {}, "fish"), "a"), "refused");
-  for (const char* command :
-       {"grep\ta{1}\t{}", "./bin/{}", "-c\tls {} | xargs x; y {}", "sh\t-c\tls | xargs x {}"})
+  for (const char* command : {"grep\ta{1}\t{}", "./bin/{}", "-c\tx $dir{}", "-c\tx `y ${dir}{} $1{} $${}`",
+                              "-c\tls {} | xargs x; y {}", "sh\t-c\tls | xargs x {}"})
     EXPECT_NE(expanded(line_of(command), "a"), "refused") << command;
   EXPECT_EQ(expanded(line_of("-c\tfind % -exec x {} {#} {1} +", "%"), "a"), "find 'a' -exec x {} {#} {1} +");
 }

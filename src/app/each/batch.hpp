@@ -24,7 +24,7 @@ struct Batch {
 
   // Whether the item's mark, which has `note`, means that the item is done. May call `look` for its file.
   bool is_done_by(std::string_view item, const std::string& note, FileState (*look)(std::string_view)) const;
-  // The key of a marker that says that --changed has started an item. From then on, the item's marks of
+  // The key of a marker that says that an item's file has been started. From then on, the item's marks of
   // releases up to 0.6.0 do not count, which cannot all be found and removed. This is a stored format.
   std::string key_of_start() const { return " started " + round; }
 

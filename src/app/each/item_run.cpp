@@ -250,7 +250,12 @@ Result<ItemResult> item_steps(const Batch& batch, Run& run, RunRequest& request,
   KLOCK_TRY(refusal, try_item_lock(batch, run, item));
   if (refusal) return *std::move(refusal);
   worker.on_acquired();
-  return work_on_item(batch, run, item, file);
+  KLOCK_TRY(result, work_on_item(batch, run, item, file));
+  // Without --changed only a failure needs this, as a success leaves a mark that counts first.
+  if (!batch.request.changed && file.is_regular && result.end == ItemEnd::failed &&
+      run.outcome.report.outcome == Outcome::completed && run.outcome.report.command_exit)
+    static_cast<void>(note_start(batch, run));
+  return result;
 }
 
 // See Once::replaces.

@@ -99,6 +99,9 @@ def test_a_mark_of_an_earlier_release_keeps_its_meaning_until_the_item_is_starte
     assert each.run(anywhere, "abc", "--changed", "false").status == 123
     write(anywhere, "a", "a")
     assert states(anywhere, "abc") == states(anywhere, "abc", "--changed") == ["pending"] * 3
+    write(anywhere, "d", "d")
+    assert anywhere.run("run", "--once", "done@1@1.000000000", "n:d", "true").status == 0
+    assert each.run(anywhere, "d", "false").status == 123 and states(anywhere, "d", "--changed") == ["pending"]
 
 
 @three_kinds

@@ -61,7 +61,20 @@ Status add_drain(const ParsedWords& words, EachRequest& request) {
   return {};
 }
 
+Status add_line_options(const ParsedWords& words, EachRequest& request) {
+  request.placeholder = value_of(words, {}, 'I');
+  if (request.placeholder == "") return usage_error("-I is empty");
+  request.has_double_dash = words.has_double_dash;
+  if (is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter &&
+      to_number<std::size_t>(request.name))
+    return usage_error("-n takes no value, so " + request.name +
+                       " would be the batch's name; each command gets one item, so leave out -n " +
+                       request.name + ", and give the batch a name");
+  return {};
+}
+
 Status add_item_options(const ParsedWords& words, EachRequest& request) {
+  KLOCK_CHECK(add_line_options(words, request));
   KLOCK_CHECK(check_not_both(words, "output", "output-dir"));
   request.output_dir = value_of(words, "output-dir");
   if (request.output_dir == "") return usage_error("--output-dir is empty");
@@ -70,8 +83,6 @@ Status add_item_options(const ParsedWords& words, EachRequest& request) {
     if (request.max_failures == 0U)
       return usage_error("--max-failures: '" + *most + "' is not a number above 0");
   }
-  request.placeholder = value_of(words, {}, 'I');
-  if (request.placeholder == "") return usage_error("-I is empty");
   const GivenOption* procs = find_given(words, "max-procs");
   if (const GivenOption* const jobs = find_given(words, {}, 'j');
       jobs != nullptr && (procs == nullptr || jobs > procs))
@@ -190,12 +201,6 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   KLOCK_TRY(request, request_for_a_lock<EachRequest>(words));
   request.mode = Mode::shared;
   request.null = is_given(words, "null");
-  request.has_double_dash = words.has_double_dash;
-  if (is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter &&
-      to_number<std::size_t>(request.name))
-    return usage_error("-n takes no value, so " + request.name +
-                       " would be the batch's name; each command gets one item, so leave out -n " +
-                       request.name + ", and give the batch a name");
   KLOCK_CHECK(add_round(words, request));
   KLOCK_CHECK(add_drain(words, request));
   KLOCK_CHECK(add_item_options(words, request));

@@ -43,13 +43,13 @@ std::string of_asked_marker(const std::string& column) {
 
 }  // namespace
 
-// A marker of an item is far shorter than the limit, which only cuts a report.
+// OFFSET keeps the server from looking each marker up twice.
 Result<BriefMarkers> find_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits) {
   Values values;
-  const std::string sql =
-      "SELECT place, data FROM (SELECT place, " +
-      of_asked_marker("CASE WHEN expires_us > " + now_us_subquery() + " THEN left(data, 16384) END") +
-      " AS data FROM " + asked_markers(values, markers) + " OFFSET 0) AS found WHERE data IS NOT NULL";
+  const std::string sql = "SELECT place, data FROM (SELECT place, " +
+                          of_asked_marker("CASE WHEN expires_us > " + now_us_subquery() + " THEN data END") +
+                          " AS data FROM " + asked_markers(values, markers) +
+                          " OFFSET 0) AS found WHERE data IS NOT NULL";
   KLOCK_TRY(found, database.read(values.in(sql), limits, markers.size() > 1 ? Answer::large : Answer::small));
   BriefMarkers marked(markers.size());
   for (const Row& row : found.rows)

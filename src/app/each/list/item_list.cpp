@@ -35,15 +35,15 @@ std::string_view item_of_line(std::string_view line) {
   return line;
 }
 
-// A hash table of positions in a list. With ten million items, std::unordered_set would take five times the
+// A hash table of positions in a list. With ten million items, std::unordered_set would take four times the
 // memory.
 class SeenItems {
  public:
-  SeenItems(const Items& items, bool null) : items_(items), null_(null) {}
+  SeenItems(const Items& items, std::size_t most, bool null)
+      : items_(items), null_(null), slots_(most + most / 2 + 1) {}
 
   // Whether no item has the identity of `item`. If so, the caller must append it to the list.
   bool is_new(std::string_view item) {
-    if (items_.size() >= slots_.size() / 2) grow();
     const std::string identity = identity_of(item, null_);
     const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(identity));
     std::size_t at = hash % slots_.size();
@@ -59,17 +59,9 @@ class SeenItems {
     std::uint32_t hash = 0, place = 0;  // `place` counts from 1
   };
 
-  void grow() {
-    for (const Slot slot : std::exchange(slots_, std::vector<Slot>(2 * slots_.size() + 1))) {
-      std::size_t at = slot.hash % slots_.size();
-      while (slot.place != 0 && slots_[at].place != 0) at = (at + 1) % slots_.size();
-      if (slot.place != 0) slots_[at] = slot;
-    }
-  }
-
   const Items& items_;
   const bool null_;
-  std::vector<Slot> slots_{1023};
+  std::vector<Slot> slots_;
 };
 
 Status make_room(ListText& text, std::size_t room) {
@@ -114,7 +106,9 @@ Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_sl
 Result<Items> split_list(std::string_view text, bool null) {
   if (!null) KLOCK_CHECK(check_lines(text));
   Items items;
-  SeenItems seen(items, null);
+  const auto ends = static_cast<std::size_t>(std::ranges::count(text, null ? '\0' : '\n'));
+  items.reserve(std::min(ends, k_most_list_items) + 1);
+  SeenItems seen(items, items.capacity(), null);
   for (std::size_t at = 0, number = 1; at < text.size(); ++number) {
     std::string_view item = text.substr(at, text.find(null ? '\0' : '\n', at) - at);
     at += item.size() + 1;

@@ -34,7 +34,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 39 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 41 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -408,7 +408,7 @@ def test_the_inbox_loads_each_complete_file_once_and_leaves_a_busy_one_silently(
     for name in "Orders March.csv", "busy.csv", "stalled.csv.part":
         upload(inbox / name)
     upload(inbox / "growing.csv", age=0)
-    kitchen.klock.hold("inbox:./busy.csv")
+    kitchen.klock.hold("inbox:busy.csv")
     for _ in range(2):
         done = kitchen.run("load-inbox")
         assert (done.status, done.err) == (0, "") and kitchen.logged() == ["load-orders ./Orders March.csv"]

@@ -62,9 +62,12 @@ bool is_from_here(const ProcessInfo& who) {
   return who.pid > 0 && !who.origin.empty() && who.origin == origin();
 }
 
+bool has_exited_here(const ProcessInfo& who) {
+  return is_from_here(who) && kill(who.pid, 0) != 0 && errno == ESRCH;
+}
+
 bool provably_dead(const ProcessInfo& who, std::string_view token_id) {
-  if (!is_from_here(who)) return false;
-  if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
+  if (!has_exited_here(who)) return false;
   const std::vector<pid_t> processes = all_processes();
   // If pid 1 is missing from the list, /proc hides other users' processes (hidepid) or could not be read.
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;

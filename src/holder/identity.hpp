@@ -20,6 +20,9 @@ ProcessInfo describe_self(std::string program, std::string message);
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
+// Whether `who` is_from_here(), and its process is gone. Its work may still run.
+bool has_exited_here(const ProcessInfo& who);
+
 // Whether a holder and all its work are certainly dead. True only if `who` is_from_here() and all of these
 // are gone: its process, any process with the label of the hold or of its guard (hold_label.hpp), and any
 // process started under the hold (its KLOCK_TOKEN or KLOCK_HELD has a token with the id `token_id`). False

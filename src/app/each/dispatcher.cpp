@@ -75,10 +75,8 @@ class Dispatcher {
     keep_connection();
     const Items items = schedule_.items_to_read();
     KLOCK_TRY(marks, read_all_marks(batch_, context_, items, interrupt_));
-    for (std::size_t i = 0; i < items.size(); ++i) {
-      is_list_known_ |= marks[i].name.has_value();
+    for (std::size_t i = 0; i < items.size(); ++i)
       if (marks[i].has_earlier_pause) earlier_paused_.insert(items[i].data());
-    }
     if (can_extend_)
       if (Status extended = extend_marks(batch_, context_, marks, interrupt_); !extended) {
         if (extended.error().kind == ErrorKind::unreachable) return extended;
@@ -329,7 +327,7 @@ class Dispatcher {
   Backoff outage_pauses_ = k_outage_pauses;
   bool can_mark_ = false;
   bool can_extend_ = true;
-  bool is_list_known_ = false;                       // an item has a mark, or was running
+  bool is_list_known_ = false;                       // an inspected item had a mark, or was running
   std::map<const char*, std::int64_t> other_marks_;  // of the inspected items: see ItemFailure::mark_ms
   std::set<const char*> earlier_paused_;  // the items with ItemMark::has_earlier_pause at the start
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing

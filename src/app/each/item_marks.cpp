@@ -165,6 +165,7 @@ Result<std::size_t> clear_marks(const Batch& batch, const Context& context, cons
 
 Status review_failures(const Batch& batch, const Context& context, std::vector<ItemFailure>& failures,
                        std::int64_t now_ms) {
+  if (failures.empty()) return {};
   // The time of a mark is by the store's clock, or by that of its writer.
   const std::int64_t lag_ms = std::max<std::int64_t>(now_ms - wall_ms(), 0);
   std::map<std::string, std::string_view> item_of_lock;

@@ -169,30 +169,36 @@ std::optional<ItemResult> end_item(const Batch& batch, Run& run, std::string_vie
       Error{ErrorKind::unmarked, "the mark of an item is not confirmed, so no further item was started"}};
 }
 
-// The steps under the lock that may keep the command from starting. Returns nullopt if none does.
+// The steps under the lock that may keep the command from starting. If one does, the lock is given up.
+// Returns nullopt if none does.
 Result<std::optional<ItemResult>> prepare_item(const Batch& batch, Run& run, std::string_view item,
                                                CommandOutcome& before) {
+  const auto give_up = [&](const std::string& why) {
+    run.command.reset();
+    run.locks->give_up(why);
+  };
   if (const FileState* const listed = batch.file_of(item))
-    if (const FileState file = file_under_lock(run, item, before); file != *listed)
-      return end_for_file(batch, run.context(), item, file);
-  if (const Status opened = open_item_output(batch, run, item, before); !opened)
+    if (const FileState file = file_under_lock(run, item, before); file != *listed) {
+      ItemResult result = end_for_file(batch, run.context(), item, file);
+      give_up(result.end == ItemEnd::failed ? result.cause : "the file has changed or is missing");
+      return result;
+    }
+  if (const Status opened = open_item_output(batch, run, item, before); !opened) {
+    give_up(opened.error().what);
     return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");
-  KLOCK_TRY(is_pending, remove_other_version(batch, run, item, before));
-  return is_pending ? std::nullopt : std::optional(ItemResult{ItemEnd::skipped});
+  }
+  const Result<bool> is_pending = remove_other_version(batch, run, item, before);
+  if (is_pending && *is_pending) return std::nullopt;
+  give_up(is_pending ? "the work was done meanwhile" : is_pending.error().what);
+  KLOCK_CHECK(is_pending);
+  return ItemResult{ItemEnd::skipped};
 }
 
 // Runs the command under the item's lock, and releases the lock. `file` is the item's, before the command.
 Result<ItemResult> work_on_item(const Batch& batch, Run& run, std::string_view item, const FileState& file) {
   CommandOutcome before;
-  if (auto ended = prepare_item(batch, run, item, before); !ended || *ended) {
-    run.command.reset();
-    run.locks->give_up(!ended                              ? ended.error().what
-                       : (*ended)->end == ItemEnd::skipped ? "the work was done meanwhile"
-                       : (*ended)->end == ItemEnd::failed  ? (*ended)->cause
-                                                           : "the file has changed or is missing");
-    KLOCK_TRY(result, std::move(ended));
-    return *std::move(result);
-  }
+  KLOCK_TRY(unstarted, prepare_item(batch, run, item, before));
+  if (unstarted) return *std::move(unstarted);
   watch_disks_of_item(batch, run, item);
   // If the command cannot be stopped, the call has warned of that for all items.
   KLOCK_TRY(work, before.has_stop_request_or_loss() ? Work{before} : supervise_work(run, false));

@@ -58,10 +58,9 @@ std::string pasteable_command(const Batch& batch, std::string_view item) {
   if (request.command.empty() && !request.shell_command) return {};
   auto argv = batch.command_of(item);
   if (!argv) return "# " + argv.error().what;
-  const bool names_variable =
-      request.shell_command.value_or(join(request.command, " ")).find("KLOCK_ITEM") != std::string::npos;
   std::ranges::transform(*argv, argv->begin(), pasteable_word);
-  return (names_variable ? "KLOCK_ITEM=" + pasteable_word(std::string(item)) + ' ' : "") + join(*argv, " ");
+  return (batch.line.names_variable() ? "KLOCK_ITEM=" + pasteable_word(std::string(item)) + ' ' : "") +
+         join(*argv, " ");
 }
 
 std::string line_of_item(const Batch& batch, const Context& context, std::string_view item, ItemState state) {

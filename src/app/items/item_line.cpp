@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/items/item_line.hpp"
 
+#include "util/files/base_name.hpp"
 #include "util/text/join.hpp"
 #include "util/text/percent.hpp"
 
@@ -11,36 +12,28 @@
 namespace klock {
 namespace {
 
-std::string_view without_extension(std::string_view path) {
+std::string without_extension(std::string_view path) {
   const std::size_t last = path.find_last_of("./");
-  return last != path.npos && path[last] == '.' ? path.substr(0, last) : path;
-}
-
-std::string_view without_directory(std::string_view path) {
-  return path.substr(path.rfind('/') + 1);
+  return std::string(last != path.npos && path[last] == '.' ? path.substr(0, last) : path);
 }
 
 struct ItemPart {
   const char* placeholder;
-  std::string (*of)(std::string item);
+  std::string (*of)(std::string_view item);
 };
 
 constexpr ItemPart k_item_parts[] = {
-    {"{}", [](std::string item) { return item; }},
-    {"{.}", [](std::string item) { return item.erase(without_extension(item).size()); }},
-    {"{/}", [](std::string item) { return item.erase(0, item.size() - without_directory(item).size()); }},
-    {"{//}", [](std::string item) { return std::string(dirname(item.data())); }},
-    {"{/.}", [](std::string item) { return item = without_extension(without_directory(item)); }}};
+    {"{}", [](std::string_view item) { return std::string(item); }},
+    {"{.}", without_extension},
+    {"{/}", [](std::string_view item) { return std::string(base_name(item)); }},
+    {"{//}", [](std::string_view item) { return std::string(dirname(std::string(item).data())); }},
+    {"{/.}", [](std::string_view item) { return without_extension(base_name(item)); }}};
 
 // After a $, braces are the shell's own.
 bool has_braced(std::string_view line, std::string_view text) {
   for (std::size_t at = line.find(text); at != line.npos; at = line.find(text, at + 1))
     if (!line.substr(0, at).ends_with('$')) return true;
   return false;
-}
-
-bool names_variable(std::string_view text) {
-  return text.find("KLOCK_ITEM") != text.npos;
 }
 
 // Whether a letter after `text` would belong to the name of a variable.
@@ -64,9 +57,9 @@ Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view sh
   if (const auto& text = request.shell_command) {
     line.is_item_the_string_ = *text == line.texts_.front();
     line.add_word(*text, is_posix_shell(shell) ? Reader::posix_shell : Reader::other_shell);
-    if (names_variable(*text) && !request.placeholder) line.words_.front().placeholders.clear();
+    if (line.names_variable() && !request.placeholder) line.words_.front().placeholders.clear();
     KLOCK_CHECK(line.check_habits(request));
-    if (!is_posix_shell(shell) && text->find("$1") != text->npos && !names_variable(*text) &&
+    if (!is_posix_shell(shell) && text->find("$1") != text->npos && !line.names_variable() &&
         !line.has_placeholder(any_placeholder))
       return failure(ErrorKind::usage, std::string(shell) + " does not get the item as $1",
                      R"(write "$KLOCK_ITEM", or set SHELL=/bin/sh)");
@@ -89,6 +82,11 @@ void ItemLine::add_word(const std::string& text, Reader reader) {
       {text, !is_text && reader == Reader::posix_shell
                  ? placeholders_in_script(text, texts_)
                  : placeholders_in_word(text, texts_, is_text ? Quoting::none : Quoting::unknown)});
+}
+
+bool ItemLine::names_variable() const {
+  return std::ranges::any_of(
+      words_, [](const Word& word) { return word.text.find("KLOCK_ITEM") != std::string::npos; });
 }
 
 bool ItemLine::has_placeholder(bool (*test)(const Placeholder&)) const {
@@ -124,7 +122,7 @@ Status ItemLine::check_habits(const EachRequest& request) const {
                   "for one of several resources, run the command under 'klock run --one-of'" + own);
   if (has_braced(line, "{=") && line.find("=}", line.find("{=") + 2) != line.npos)
     return refuse("klock runs no Perl in {= =}", "use -c, and let the shell change \"$1\"" + own);
-  if (!has_placeholder(any_placeholder) && !names_variable(line))
+  if (!has_placeholder(any_placeholder) && !names_variable())
     for (const std::string column : {"{1}", "{1.}", "{1/}", "{1//}", "{1/.}"})
       if (has_braced(line, column))
         return refuse("klock has no " + column,
@@ -154,7 +152,7 @@ std::vector<std::string> ItemLine::words_for(std::string_view item) const {
     std::size_t copied = 0;
     for (const Placeholder& placeholder : placeholders) {
       word.append(text, copied, placeholder.at - copied);
-      word += quoted_for(placeholder.quoting, k_item_parts[placeholder.kind].of(std::string(item)));
+      word += quoted_for(placeholder.quoting, k_item_parts[placeholder.kind].of(item));
       copied = placeholder.at + texts_[placeholder.kind].size();
     }
     word.append(text, copied);

@@ -20,6 +20,7 @@ class ItemLine {
   // The words of the command, or only the string of -c. Run them only if check() has succeeded.
   std::vector<std::string> words_for(std::string_view item) const;
   bool is_item_the_string() const { return is_item_the_string_; }  // of -c
+  bool names_variable() const;                                     // KLOCK_ITEM
 
  private:
   struct Word {

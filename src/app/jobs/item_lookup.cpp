@@ -56,9 +56,11 @@ Result<bool> is_batch_of(const Context& context, const std::string& name, const 
 Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
                                               const std::optional<std::string>& key) {
   const std::vector<LockName> none;
+  const std::vector<NameWithItem> splits = splits_at_colons(context, argument);
   struct stat info {};
-  if (key || argument.find('*') != argument.npos || lstat(argument.c_str(), &info) == 0) return none;
-  for (const NameWithItem& split : splits_at_colons(context, argument)) {
+  if (key || splits.empty() || argument.find('*') != argument.npos || lstat(argument.c_str(), &info) == 0)
+    return none;
+  for (const NameWithItem& split : splits) {
     const std::string& name = split.names.batch().name;
     const std::vector<LockName> item = split.names.all_locks_typed_as(split.item);
     KLOCK_TRY(is_batch, is_batch_of(context, name, item));

@@ -38,7 +38,6 @@ Result<std::string> next_kept_text(const Context& context, const LockName& batch
 
 Status keep_failures(const Context& context, const LockName& batch, const BatchReport& call,
                      const CallEnd& end, Duration time, Interrupt interrupt) {
-  const KeptConnection connection(*context.store);
   ReportStore& store = *context.store->facets().reports;
   const ReportName name{batch, k_report_with_failures};
   // Each further try follows the write of another call, so all calls get through.

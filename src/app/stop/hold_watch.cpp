@@ -7,8 +7,6 @@
 #include "util/backoff.hpp"
 
 #include <algorithm>
-#include <cerrno>
-#include <csignal>
 #include <map>
 
 namespace klock {
@@ -95,8 +93,7 @@ void HoldWatch::update(const LockState& state, Instant sent) {
 bool HoldWatch::may_come_back(const WatchedHold& hold) const {
   const Holder& holder = hold.holder;
   const bool has_run_out = hold.may_have_expired && holder.unrenewed_for();
-  const bool is_dead = is_from_here(holder.who) && kill(holder.who.pid, 0) != 0 && errno == ESRCH;
-  return can_read_log_ && !hold.end && !has_run_out && !is_dead &&
+  return can_read_log_ && !hold.end && !has_run_out && !has_exited_here(holder.who) &&
          BootClock::now() <
              *hold.missed_at + (holder.ttl ? Duration(*holder.ttl) : context_.settings.ttl.value);
 }

@@ -2,6 +2,7 @@
 #include "holder/identity.hpp"
 
 #include "holder/hold_label.hpp"
+#include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
 #include "util/account.hpp"
 #include "util/fd.hpp"
@@ -63,7 +64,9 @@ bool is_from_here(const ProcessInfo& who) {
 }
 
 bool has_exited_here(const ProcessInfo& who) {
-  return is_from_here(who) && kill(who.pid, 0) != 0 && errno == ESRCH;
+  if (!is_from_here(who)) return false;
+  if (kill(who.pid, 0) != 0 && errno == ESRCH) return true;
+  return is_our_proc() && facts_of(who.pid).value_or(ProcessFacts{}).state == 'Z';
 }
 
 bool provably_dead(const ProcessInfo& who, std::string_view token_id) {

@@ -20,7 +20,7 @@ ProcessInfo describe_self(std::string program, std::string message);
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
-// Whether `who` is_from_here(), and its process is gone. Its work may still run.
+// Whether `who` is_from_here(), and its process is gone or a zombie. Its work may still run.
 bool has_exited_here(const ProcessInfo& who);
 
 // Whether a holder and all its work are certainly dead. True only if `who` is_from_here() and all of these

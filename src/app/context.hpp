@@ -9,6 +9,8 @@
 #include "lease/lock_store.hpp"
 #include "output/message.hpp"
 
+#include <sys/types.h>
+
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,6 +23,7 @@ struct Context {
   std::unique_ptr<LockStore> store;
   RawValues store_options = {};  // the options of the command line that lead to `store`; no secrets
   SettingsList settings_list = {};
+  std::optional<uid_t> other_user = {};  // whose jobs `store` shows, if not the caller's; see app/users
 
   // These print "NAME: what (store); hint" through `say`; explain() does so only with -v.
   void tell(const std::string& name, const std::string& what, const std::string& hint = {}) const;

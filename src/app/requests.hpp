@@ -126,6 +126,7 @@ struct JobsRequest {
   enum class What { table, json, prometheus, names, check, forget } what = What::table;
   std::vector<std::string> patterns;  // empty: all jobs; for `forget`, one name
   bool failed = false;  // selects only the failed jobs; for `check`, adds them; for `forget`, keeps the job
+  std::optional<std::string> user = {};  // a name or a number
 };
 
 // `klock pause`, and `klock resume` without `time`.

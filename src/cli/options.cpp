@@ -167,6 +167,8 @@ constexpr Option k_options[] = {
                "append each item's output to a file in this directory"}}},
     {.name = "failed",
      .uses = {{"jobs", Heading::listing, 1, "only the jobs that have failed, with their output or failed items"}}},
+    {.name = "user", .value = a_text("USER", "user"),
+     .uses = {{"jobs", Heading::listing, 2, "as root, in the default store: only the jobs of this user"}}},
     {.name = "wait", .letter = 'w', .value = a_duration(),
      .uses = {{"pause", Heading::waiting, 1, "then wait at most D for running jobs to end",
                "then wait this long for running jobs to end"}}},

@@ -297,7 +297,8 @@ Result<LogRequest> log_request(const ParsedWords& words) {
 Result<JobsRequest> jobs_request(const ParsedWords& words) {
   using What = JobsRequest::What;
   if (is_given(words, "key")) return usage_error("--key does not apply to jobs");
-  JobsRequest request{flags_of(words), What::table, words.operands, is_given(words, "failed")};
+  JobsRequest request{flags_of(words), What::table, words.operands, is_given(words, "failed"),
+                      value_of(words, "user")};
   const char* chosen = nullptr;
   for (const auto& [option, what] : {std::pair("json", What::json),
                                      {"prometheus", What::prometheus},

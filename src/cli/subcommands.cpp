@@ -225,6 +225,9 @@ state is paused, late (see run --expect), running, failed, ok or new. RECENT has
 the last results, the newest on the right: + is a success, and x a failure. The
 RESULT of a running batch says how many of its items are done.
 
+In the default store, root sees the jobs of all users. With --check and --forget,
+a name means root's own job or that of --user, but a pattern covers all users.
+
 Exit status:
   0         done, also when there is nothing to show
   1         with --check: a job was reported, or a PATTERN matches no job with
@@ -239,7 +242,8 @@ constexpr std::string_view k_pause_notes =
 that is under way goes on; force-release stops it. A NAME with *, ? or [ is a
 pattern for the jobs that 'klock jobs' shows. A pattern never shortens or ends
 a pause that was made by name. A pattern without a * also stands for its
-literal name, so it succeeds even if it matches no job.
+literal name, so it succeeds even if it matches no job. In the default store,
+root's pause binds all users.
 
 Exit status:
   0         done

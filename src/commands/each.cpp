@@ -106,7 +106,7 @@ Status call_steps(Run& run, Batch& batch) {
   work.output = state->stored_text(run.request.name);
 
   // A call that leaves items to others has no result.
-  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0);
+  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state->has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
   end_call(run, work, batch, reporter, present_report());
   if (run.outcome.report.exit_status == k_exit_busy)

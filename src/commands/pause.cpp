@@ -4,6 +4,7 @@
 #include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/job_writer.hpp"
+#include "app/jobs/user_jobs.hpp"
 #include "commands/commands.hpp"
 #include "holder/identity.hpp"
 #include "output/escape.hpp"
@@ -23,6 +24,7 @@ namespace {
 
 struct SelectedJob : NamedJob {
   bool by_pattern = false;
+  bool is_of_other_user = false;  // it has a row without a note in the caller's records
 };
 
 // What one argument stands for. A pattern without a star has the job of its literal name too.
@@ -74,8 +76,10 @@ class PauseChange {
     status_ = k_exit_no;
   }
 
+  // The pause that this user can change.
   Result<std::optional<Pause>> pause_of(const NamedJob& job) const {
     KLOCK_TRY(state, context_.store->inspect(job.lock, context_.deadline(), {}));
+    if (state.pause && state.pause->binds_all_users) state.pause.reset();
     return std::move(state.pause);
   }
 
@@ -98,42 +102,54 @@ class PauseChange {
       selection.jobs.push_back({{lock, true}});
     if (has_url_secret(argument) || !make_lock_name(context_.settings.prefix.value, argument, {}))
       return selection;
-    KLOCK_TRY(named, job_named(context_, argument, {}));
+    KLOCK_TRY(named, job_named(users_.own(), argument, {}));
     selection.jobs.push_back({named});
     return selection;
   }
 
+  // See lock_to_pause() for the jobs of other users.
+  Selection select_name(const std::string& argument, const NamedJob& own) const {
+    Selection selection{argument, false, {{own}}};
+    for (const Context& other : users_.others())
+      if (const auto job = job_named(other, argument, {}); job && job->has_run && !request_.key) {
+        selection.jobs.front().has_run = true;
+        selection.jobs.push_back(
+            {{{job->lock.name, context_.settings.prefix.value + job->lock.name}, true}, false, true});
+      }
+    return selection;
+  }
+
   Result<Selection> select_jobs(const std::string& argument) const {
-    const auto named = job_named(context_, argument, request_.key);
+    const auto named = job_named(users_.own(), argument, request_.key);
     const bool has_star = argument.find('*') != argument.npos;
     if (!named && (!may_be_pattern(argument) || named.error().kind != ErrorKind::usage)) KLOCK_CHECK(named);
     Selection selection{argument, has_star, {}};
     if (named) {
-      const Selection literal{argument, false, {{*named}}};
-      if (!may_be_pattern(argument) || named->has_run) return literal;
+      const Selection literal = select_name(argument, *named);
+      if (!may_be_pattern(argument) || literal.jobs.front().has_run) return literal;
       KLOCK_TRY(pause, resumes() && has_star ? pause_of(*named) : std::nullopt);
       if (pause) return literal;
       if (!has_star) selection = literal;
     }
-    const auto jobs = read_jobs(context_, {argument});
+    const auto jobs = read_jobs_of_users(context_, {argument});
     if (!jobs && (has_star || jobs.error().kind != ErrorKind::refused)) KLOCK_CHECK(jobs);
     for (const JobStatus& job : jobs.value_or(std::vector<JobStatus>())) {
       // An earlier pause gives the literal name a record.
       if (!has_star && named && job.lock.key == named->lock.key) continue;
       selection.is_pattern = true;
-      selection.jobs.push_back({{job.lock}, true});
+      selection.jobs.push_back({{lock_to_pause(context_, job)}, true, !job.user.empty()});
     }
     if (!selection.is_pattern) KLOCK_CHECK(named);
     selection.has_no_match = jobs && !selection.is_pattern;
     return selection;
   }
 
-  void record_change(const NamedJob& job) {
+  void record_change(const SelectedJob& job) {
     const Claim claim{.lock = job.lock, .token = {random_hex128().value_or("")}, .who = who_};
     Event event = event_of(resumes() ? EventKind::resumed : EventKind::paused, claim);
     if (!resumes()) event.reason = "for " + human_duration(std::chrono::ceil<Milliseconds>(request_.time));
     static_cast<void>(context_.store->history().record(event, context_.deadline(), {}));
-    if (!job.has_other_key) writer_.note_pause(job.lock, request_.time);
+    if (!job.has_other_key && !job.is_of_other_user) writer_.note_pause(job.lock, request_.time);
   }
 
   Status pause_one(const SelectedJob& job) {
@@ -172,7 +188,8 @@ class PauseChange {
       KLOCK_CHECK(pause_one(job));
       add_done(job);
     }
-    const bool is_per_user = is_default_store(context_);
+    const HostStore* const host = context_.store->facets().host;
+    const bool is_per_user = host != nullptr && (geteuid() != 0 || !host->has_view());
     const std::string what =
         selection.has_no_match ? "no recorded job matches, so only this exact name is paused" : "paused";
     if (selection.has_no_match || is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
@@ -207,8 +224,29 @@ class PauseChange {
       KLOCK_TRY(was_paused, resume_one(job));
       any |= was_paused;
     }
-    if (!any) refuse(selection.is_pattern ? "no matching job is paused" : "it is not paused", {});
+    const bool stays = tell_of_other_pauses(selection);
+    if (!any && !stays) refuse(selection.is_pattern ? "no matching job is paused" : "it is not paused", {});
+    if (stays && (!any || geteuid() != 0)) status_ = k_exit_refused;
     return {};
+  }
+
+  // In the default store, nobody ends the pause of another user. Returns whether there is one.
+  bool tell_of_other_pauses(const Selection& selection) const {
+    if (!is_default_store(context_)) return false;
+    bool any = false;
+    const auto tell = [&](const std::string& name, const Pause& pause, const std::string& user) {
+      context_.tell(name, "stays " + describe_pause(pause), "resume it as " + user);
+      any = true;
+    };
+    for (const SelectedJob& job : selection.jobs)
+      if (const auto state = context_.store->inspect(job.lock, context_.deadline(), {});
+          state && state->pause && state->pause->binds_all_users)
+        tell(shown_job_name(job.lock.name), *state->pause, "root");
+    for (const Context& other : users_.others())
+      if (const auto job = job_of_free_lock(other, selection.jobs.front().lock, {});
+          job && job->pause && !job->pause->binds_all_users)
+        tell(job->name, *job->pause, job->user);
+    return any;
   }
 
   void add_done(const SelectedJob& job) {
@@ -219,6 +257,7 @@ class PauseChange {
   const PauseRequest& request_;
   const Context& context_;
   const ProcessInfo who_ = describe_self("klock", resumes() ? "" : context_.settings.message.value);
+  const UserContexts users_{context_, jobs_named(context_, request_.names)};
   JobWriter writer_{context_, Duration::max()};
   std::string subject_;
   std::vector<LockName> done_;
@@ -232,6 +271,7 @@ int change_pause(const PauseRequest& request, const char* subcommand) {
   const KeptConnection connection(*context->store);
   PauseChange change(request, *context);
   const auto status = change.perform();
+  tell_of_missing(*context, subcommand, true);
   return status ? *status : context->fail(change.subject(), status.error());
 }
 

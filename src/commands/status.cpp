@@ -3,6 +3,7 @@
 #include "app/context.hpp"
 #include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
+#include "app/jobs/user_jobs.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/reports/batch_lookup.hpp"
@@ -70,11 +71,31 @@ std::string text_of_lock(const Context& context, const LockState& state, const B
                      batch_lines(state.lock.name, *batch, items, isatty(STDOUT_FILENO) == 1));
 }
 
+// The caller's job, or else that of the user who has run it last. Such a record can name any user.
+std::optional<JobStatus> job_of_any_user(const UserContexts& users, const LockName& lock,
+                                         const std::optional<std::string>& key) {
+  auto job = job_of_free_lock(users.own(), lock, key);
+  if (job && !job->runs.empty()) return job;
+  const auto last_start = [](const std::optional<JobStatus>& one) {
+    return !one                ? 0
+           : one->current      ? one->current->start_ms
+           : one->runs.empty() ? 0
+                               : one->runs.front().start_ms;
+  };
+  for (const Context& other : users.others())
+    if (auto theirs = job_of_free_lock(other, lock, key); last_start(theirs) > last_start(job)) {
+      job = std::move(theirs);
+      for (JobRun& run : job->runs) run.user = job->user;
+    }
+  return job;
+}
+
 // A free name is shown with its last run, with a run of its job under another lock, and with the items of its
 // pool that are held. A store that does not tell these changes neither the answer nor the status.
-std::string text_of_free_lock(const Context& context, const StatusRequest& request, LockState state,
-                              const BatchStatus* batch, const std::vector<LockState>& listed) {
-  auto job = job_of_free_lock(context, state.lock, request.key);
+std::string text_of_free_lock(const Context& context, const UserContexts& users, const StatusRequest& request,
+                              LockState state, const BatchStatus* batch,
+                              const std::vector<LockState>& listed) {
+  auto job = job_of_any_user(users, state.lock, request.key);
   if (job && batch != nullptr) job->batch = *batch;
   if (job && !state.pause) state.pause = job->pause;
   std::string runs = job ? last_run_line(*job) : "";
@@ -92,6 +113,7 @@ std::string text_of_free_lock(const Context& context, const StatusRequest& reque
 std::string text_of_locks(const Context& context, const StatusRequest& request,
                           const std::vector<LockState>& states, const Batches& batches, ListOfLocks& listed) {
   std::string text;
+  std::optional<UserContexts> users;
   for (const LockState& state : states) {
     const BatchStatus* const batch = find_batch(batches, state.lock);
     const bool is_free = state.occupancy == Occupancy::free && !request.names.empty();
@@ -102,7 +124,8 @@ std::string text_of_locks(const Context& context, const StatusRequest& request,
     const std::string items = (states.size() == 1 ? literal_pattern(state.lock.name) : "*") + ":*";
     if (!listed)
       listed = context.store->list(items, context.deadline(), {}).value_or(std::vector<LockState>());
-    text += is_free ? text_of_free_lock(context, request, state, batch, *listed)
+    if (is_free && !users) users.emplace(context, jobs_named(context, request.names));
+    text += is_free ? text_of_free_lock(context, *users, request, state, batch, *listed)
                     : text_of_lock(context, state, batch, *listed);
   }
   return text;
@@ -127,6 +150,7 @@ int status(const StatusRequest& request) {
   const std::string text = request.json ? status_json(*states, context->store->describe(),
                                                       request.names.empty() ? nullptr : &batches)
                                         : text_of_locks(*context, request, *states, batches, listed);
+  tell_of_missing(*context, subject, false);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, subject, {}, written.error());
   if (states->empty() && !request.json) tell_nothing_found(*context, {}, "no locks are held");

@@ -117,6 +117,27 @@ BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchRepor
   return next;
 }
 
+std::string merge_reports(const ReportName& name, const std::string& one, const std::string& other) {
+  if (one.empty() || other.empty()) return one + other;
+  auto older = parse_report(one, name.batch), newer = parse_report(other, name.batch);
+  if (!older || !newer) return older ? one : other;
+  if (older->time_ms > newer->time_ms) older.swap(newer);
+  if (name.place != k_report_with_failures) return report_text(*newer, name.batch, 0);
+  std::vector<ItemFailure> failures = older->failures;
+  failures.insert(failures.end(), newer->failures.begin(), newer->failures.end());
+  return report_text(kept_report(older, *newer, false, std::move(failures)), name.batch, 0);
+}
+
+void add_batch(BatchStatus& batch, BatchStatus other) {
+  if (other.has_running_report() && !batch.has_running_report()) batch.counts = other.counts;
+  batch.done_by_call.merge(other.done_by_call);
+  batch.is_under_way |= other.is_under_way;
+  batch.failed += other.failed;
+  std::ranges::move(other.failures, std::back_inserter(batch.failures));
+  batch.failures.resize(std::min(batch.failures.size(), k_most_failures));
+  if (!other.dismissal.empty()) batch.dismissal += (batch.dismissal.empty() ? "" : "; ") + other.dismissal;
+}
+
 std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
                                         const JobStatus& job) {
   if (reports.running.empty() && reports.last.empty()) return std::nullopt;

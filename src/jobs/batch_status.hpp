@@ -64,8 +64,15 @@ std::vector<ItemFailure> distinct_failures(const BatchReports& reports);
 BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call, bool has_succeeded,
                         std::vector<ItemFailure> failures);
 
+// One text for the report `name` from those of two directories: the newer one, with the failures of both.
+std::string merge_reports(const ReportName& name, const std::string& one, const std::string& other);
+
 // `failures` are those of distinct_failures() that have no mark by now. nullopt if there is no report.
 std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
                                         const JobStatus& job);
+
+// Adds the batch of another user that has the same name. The counts are those of a running call, and else
+// stay.
+void add_batch(BatchStatus& batch, BatchStatus other);
 
 }  // namespace klock

@@ -187,6 +187,23 @@ std::string merge_job_copies(const std::vector<std::string>& copies) {
   return merged;
 }
 
+// The lines of one part keep their order, whatever their times say.
+std::string merge_job_parts(const std::vector<std::string>& parts) {
+  if (parts.size() == 1) return parts.front();
+  std::vector<JobLine> lines;
+  for (const std::string& part : parts) {
+    std::int64_t latest_ms = 0;
+    for (JobLine& line : parse_job_lines(part)) {
+      line.at_ms = latest_ms = std::max(latest_ms, line.at_ms);
+      lines.push_back(line);
+    }
+  }
+  std::ranges::stable_sort(lines, {}, &JobLine::at_ms);
+  std::string merged = lines.empty() ? parts.front() : "";
+  for (const JobLine& line : lines) merged.append("\n").append(line.text);
+  return merged;
+}
+
 std::vector<JobChange> tidy_jobs(const StoredJobs& jobs) {
   std::set<std::string_view> removed;
   std::set<std::pair<decltype(worth_of_record({})), std::string_view>> removable;

@@ -65,6 +65,9 @@ JobRecord parse_job(std::string_view text);
 // One record from the copies of several servers, each of which may have missed lines.
 std::string merge_job_copies(const std::vector<std::string>& copies);
 
+// One record from those of several directories, each of which has other runs. Precondition: there is one.
+std::string merge_job_parts(const std::vector<std::string>& parts);
+
 // If the record still begins with `before`, `after` replaces that part. An empty record is removed.
 struct JobChange {
   std::string name;

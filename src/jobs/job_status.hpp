@@ -14,7 +14,8 @@ enum class JobState { paused, damaged, late, running, failed, ok, is_new };
 std::string_view job_state_name(JobState state);
 
 struct JobStatus {
-  std::string name;  // for a job of `klock flock`, the path
+  std::string name;       // for a job of `klock flock`, the path
+  std::string user = {};  // empty, unless the job is that of another user of the default store
   JobState state = JobState::ok;
   std::int64_t now_ms = 0;  // by the store's clock, like the other times
   std::optional<Milliseconds> expect = {};

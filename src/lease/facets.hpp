@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
-// history, the jobs, the reports of batches, the checks of `klock doctor`, and the reuse of connections.
-// LockStore hands them out. Every call returns by its deadline.
+// history, the jobs, the reports of batches, the other users of a host, the checks of `klock doctor`, and the
+// reuse of connections. LockStore hands them out. Every call returns by its deadline.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -18,6 +18,7 @@
 
 namespace klock {
 
+class HostStore;
 struct ReportName;
 struct StoredJobs;
 struct StoredReport;
@@ -183,6 +184,7 @@ struct Facets {
   JobStore* jobs = nullptr;  // every store with a URL has it
   Connections* connections = nullptr;
   ReportStore* reports = nullptr;  // every store with shared locks and a URL has it
+  HostStore* host = nullptr;       // only the default store has it; see jobs/host_store.hpp
 };
 
 }  // namespace klock

@@ -84,6 +84,7 @@ struct Marker {
   std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
   bool is_fixed = false;                   // see Once::is_fixed
   std::string note = {};                   // of the work, in ASCII letters, digits, spaces and `@ . -`
+  bool binds_all_users = false;  // of a pause in the default store: it is root's, and we are another user
 };
 
 // The parts of a Marker that are quick to read.

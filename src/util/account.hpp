@@ -5,6 +5,7 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
 
 namespace klock {
@@ -16,5 +17,7 @@ struct Account {
 
 // Both members are empty if the file has no such user. Only the first call reads the file. Thread-safe.
 Account account_of(uid_t uid);
+// The inverse; nullopt if the file has no such name.
+std::optional<uid_t> uid_of(std::string_view name);
 
 }  // namespace klock

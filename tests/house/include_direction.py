@@ -42,11 +42,11 @@ LAYERS = {
     "util": ["text", ".", "threads", "files"],
     "config": ["values", "url", "."],
     "output": [".", "log", "statistics", "jobs", "watch"],
-    "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
+    "store/local": ["directory", "history", "host", "lockfile", "cross_user", "admin", "session", "."],
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
     "store/rules": [".", "driver"],
     "store/postgres": ["wire", "sql", "doctor", "."],
-    "app": ["settings", ".", "stop", "wait", "items", "lookup", "marks", "nesting", "jobs", "reports", "locking", "keeper", "script", "run", "flock", "each/list", "each", "dry_run"],
+    "app": ["settings", ".", "users", "stop", "wait", "items", "lookup", "marks", "nesting", "jobs", "reports", "locking", "keeper", "script", "run", "flock", "each/list", "each", "dry_run"],
 }
 
 # The room and the layer of each folder.

@@ -4,6 +4,7 @@
 #include "app/dry_run/lock_forecast.hpp"
 #include "app/locking/fallback.hpp"
 #include "app/lookup/flock_state.hpp"
+#include "app/marks/other_marks.hpp"
 #include "app/marks/typed_spelling.hpp"
 #include "holder/identity.hpp"
 
@@ -70,6 +71,7 @@ Result<Forecast> ask_for_forecast(const Context& context, const Plan& plan, DryR
   KLOCK_CHECK(check_planned_access(context, plan));
   KLOCK_TRY(mark, read_mark(context, plan.claims.front()));
   if (report.once) report.completed = mark.has_value();
+  if (report.once && !mark) KLOCK_CHECK(check_other_marks(context, plan.claims.front()));
   if (is_hidden) return Forecast{Forecast::Action::unknown, states.error().what};
   if (has_file) keep_only_other_hosts(states->front());
   return forecast_claims(context, plan, *states, mark);

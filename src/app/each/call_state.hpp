@@ -22,6 +22,10 @@ class CallState {
   // For a list that is refused after the marks have been read.
   void set_refusal(const std::string& message);
 
+  // For a call that has only left items, although its status is not 75.
+  void drop_result() { has_result_ = false; }
+  bool has_result() const { return has_result_; }
+
   // Adds the counts and the failures to `report`, with times in boot_ms(). Any thread may call it. Returns
   // nullopt without counts, and if the dispatcher is in the middle of a change.
   std::optional<BatchReport> complete(BatchReport report, const Batch& batch);
@@ -57,6 +61,7 @@ class CallState {
   // It is odd during a change of `progress_`. A mutex would let a frozen klock process block the dispatcher.
   std::atomic<std::uint64_t> version_ = 0;
   Progress progress_;
+  bool has_result_ = true;
   std::array<char, 1024> lines_{}, last_failure_{};
 };
 

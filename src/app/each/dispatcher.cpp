@@ -83,8 +83,15 @@ class Dispatcher {
         can_extend_ = false;
         tell("the marks could not be extended: " + extended.error().what, {});
       }
-    schedule_.on_marks(done_flags(marks), BootClock::now());
+    RefusedItems refused = find_refused_items(batch_, context_, items, marks);
+    if (refused.error) add_refused(*std::move(refused.error), refused.positions.size());
+    schedule_.on_marks(done_flags(marks), BootClock::now(), refused.positions);
     return {};
+  }
+
+  void add_refused(Error error, std::size_t count) {
+    if (!refusal_) refusal_ = std::move(error);
+    refused_ += count;
   }
 
   Status start() {
@@ -210,7 +217,9 @@ class Dispatcher {
 
   void on_end(std::string_view item, const ItemResult& result) {
     schedule_.on_end(item, result.end, BootClock::now());
-    if (result.error)
+    if (result.end == ItemEnd::refused)
+      add_refused(*result.error, 1);
+    else if (result.error)
       on_error(*result.error);
     else if (result.end != ItemEnd::untried)
       on_store_works();
@@ -275,6 +284,11 @@ class Dispatcher {
       causes.push_back(describe_pause(*pause_));
       hint = "after '" + context_.command("resume") + "', start klock each again";
     }
+    if (refusal_) {
+      causes.push_back(refusal_->what +
+                       (refused_ == 1 ? "" : ", like " + std::to_string(refused_ - 1) + " more"));
+      hint = refusal_->hint.text;
+    }
     if (schedule_.has_most_failures()) {
       causes.push_back("--max-failures " + std::to_string(*batch_.request.max_failures) + " is reached");
       hint = "mend what has failed, and start klock each again";
@@ -296,6 +310,11 @@ class Dispatcher {
     if (signal_ != 0) return interruption(signal_);
     if (error_) return {context_.fail(batch_.request.name, *error_)};
     const ItemCounts counts = schedule_.counts();
+    if (refusal_) {
+      tell_of_left_items(std::max(counts.left, refused_));
+      if (counts.failed_here == 0) state_.drop_result();
+      return {k_exit_refused};
+    }
     if (batch_.are_all_files_missing() && !is_list_known_ && counts.done == 0 && !pause_ && !drained_by_)
       return {refuse_missing_files()};
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
@@ -332,6 +351,8 @@ class Dispatcher {
   std::set<const char*> earlier_paused_;  // the items with ItemMark::has_earlier_pause at the start
   std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
   Items rewritten_;
+  std::optional<Error> refusal_;  // of the first item that is marked in another state directory
+  std::size_t refused_ = 0;
 
   // Why the call ends early, in the order of precedence.
   int signal_ = 0;

@@ -5,6 +5,7 @@
 #include "app/jobs/job_lookup.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/stop/hold_watch.hpp"
+#include "app/users/user_contexts.hpp"
 #include "app/wait/waiting.hpp"
 #include "holder/identity.hpp"
 #include "output/escape.hpp"
@@ -31,7 +32,9 @@ class Drain {
   Result<int> run() {
     const Instant seen_at = BootClock::now();
     KLOCK_TRY(state, context_.store->inspect(batch_, context_.deadline(), {}));
-    std::erase_if(state.holders, std::not_fn(may_be_call));
+    std::erase_if(state.holders,
+                  [this](const Holder& one) { return !may_be_call(one) || is_known_run(one); });
+    tell_of_missing(context_, batch_.as_typed(), false);
     const std::vector<Holder> all = state.holders;
     std::erase_if(state.holders, [this](const Holder& call) { return !is_chosen(call); });
     if (state.holders.empty()) return tell_of_no_match(all);
@@ -43,6 +46,25 @@ class Drain {
   }
 
  private:
+  // The context whose store the call reads. nullptr: it is another user's, and out of our reach.
+  const Context* context_of(const Holder& call) const {
+    if (!is_default_store(context_) || call.who.user == self_.user) return &users_.own();
+    const auto found = std::ranges::find(users_.others(), call.who.user, user_of);
+    return found != users_.others().end() ? &*found : nullptr;
+  }
+
+  // The hold of another user does not tell a call from `run -s`, but the record does.
+  bool is_known_run(const Holder& holder) const {
+    const Context* const user = context_of(holder);
+    if (user == nullptr || !user->other_user) return false;
+    StoredJobs stored = read_records(*user, batch_.name).value_or(StoredJobs());
+    return std::ranges::any_of(parse_job_lines(stored.records[batch_.name]), [&](const JobLine& line) {
+      return line.is_start() && line.id == holder.id && line.is_reader;
+    });
+  }
+
+  MarkerStore& markers_of(const Holder& call) const { return *context_of(call)->store->facets().markers; }
+
   bool is_chosen(const Holder& call) const {
     if (choice_.id && call.id != *choice_.id) return false;
     return (choice_.id && !choice_.host) || call.who.host == choice_.host.value_or(self_.host);
@@ -66,7 +88,7 @@ class Drain {
 
   Status ask(const std::vector<Holder>& calls) const {
     for (const Holder& call : calls)
-      if (is_default_store(context_) && call.who.user != self_.user)
+      if (context_of(call) == nullptr)
         return failure(ErrorKind::refused,
                        "nothing was drained: a request cannot reach the call of another user, " +
                            describe_process(call.who),
@@ -76,17 +98,16 @@ class Drain {
   }
 
   Status ask_one(const Holder& call) const {
-    KLOCK_TRY(markers, context_.store->markers());
     const Once request{drain_request(batch_, call.id).key, k_drain_request_life};
-    return markers->add_marker({.lock = batch_, .token = {}, .once = request, .who = self_}, {},
-                               context_.deadline(), {});
+    return markers_of(call).add_marker({.lock = batch_, .token = {}, .once = request, .who = self_}, {},
+                                       context_.deadline(), {});
   }
 
   // A store that has forgotten a hold has forgotten the request too, and the hold may be back before any
   // poll.
   void repeat_if_forgotten(const Holder& call) const {
-    const auto found = context_.store->facets().markers->read_markers({drain_request(batch_, call.id)},
-                                                                      context_.deadline(), {});
+    const auto found =
+        markers_of(call).read_markers({drain_request(batch_, call.id)}, context_.deadline(), {});
     if (found && !found->front()) static_cast<void>(ask_one(call));
   }
 
@@ -102,10 +123,8 @@ class Drain {
     watch.await_forgotten_holds();
     const Status waited =
         watch.wait(on_standing, policy.waits_for_store ? Duration::max() : policy.reconnect);
-    std::vector<MarkerName> spent;
     for (const WatchedHold& call : watch.holds()) {
       if (call.is_over) {
-        spent.push_back(drain_request(batch_, call.holder.id));
         if (const auto doubt = watch.doubt_about(call)) tell(doubt->what, doubt->hint);
       } else {
         tell((waited ? "not ended yet: the call of " : "cannot see the end of the call of ") +
@@ -115,8 +134,11 @@ class Drain {
     }
     KLOCK_CHECK(waited);
     // A call removes its request only if it has noticed that.
-    for (const auto& [lock, key] : spent)
-      static_cast<void>(context_.store->facets().markers->clear_marker(lock, key, context_.deadline()));
+    for (const WatchedHold& call : watch.holds())
+      if (call.is_over)
+        static_cast<void>(
+            markers_of(call.holder)
+                .clear_marker(batch_, drain_request(batch_, call.holder.id).key, context_.deadline()));
     return watch.are_all_over() ? k_exit_ok : k_exit_busy;
   }
 
@@ -128,6 +150,7 @@ class Drain {
   const Context& context_;
   const LockName& batch_;
   const KeptConnection connection_{*context_.store};
+  const UserContexts users_{context_, [this](const std::string& name) { return name == batch_.name; }};
   const ProcessInfo self_ = describe_self("klock", context_.settings.message.value);
 };
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/item_marks.hpp"
 
+#include "app/each/item_run.hpp"
+#include "app/marks/other_marks.hpp"
 #include "util/text/url_secrets.hpp"
 
 #include <map>
@@ -47,6 +49,13 @@ void add_earlier_versions(MarkerQuery& query, std::size_t owner, const Batch& ba
   if (file == nullptr || !file->is_regular) return;
   const std::string key = normal_word(batch.request.round.value_or("done") + '@') + file->version();
   for (const LockName& lock : locks) query.add(owner, lock, key);
+}
+
+// Adds each name under which any release may have marked `item`.
+void add_all_names(MarkerQuery& query, std::size_t owner, const Batch& batch, std::string_view item) {
+  std::vector<LockName> locks = batch.names.all_locks_of(item);
+  add_earlier_versions(query, owner, batch, item, locks);
+  for (LockName& lock : locks) query.add(owner, std::move(lock), batch.round);
 }
 
 // A user may have the right to take locks, and so to read marks, but not to inspect locks.
@@ -142,14 +151,30 @@ Status extend_marks(const Batch& batch, const Context& context, const ItemMarks&
   return names.empty() ? Status() : store->extend_markers(names, keep.value, context.deadline(), interrupt);
 }
 
+RefusedItems find_refused_items(const Batch& batch, const Context& context, const Items& items,
+                                const ItemMarks& own) {
+  RefusedItems refused;
+  if (context.store->facets().host == nullptr) return refused;
+  MarkerQuery query;
+  for (std::size_t i = 0; i < items.size(); ++i)
+    if (own.empty() || !own[i].is_done) add_all_names(query, i, batch, items[i]);
+  for (const OtherMarks& place : read_other_marks(context, batch.request.name, query.names))
+    for (std::size_t k = 0; k < query.names.size(); ++k) {
+      const std::size_t i = query.owners[k];
+      // With --changed, a mark under the round may be for another version.
+      if (!place.markers[k] || (batch.request.changed && query.names[k].key == batch.round &&
+                                !batch.is_done_by(items[i], place.markers[k]->note, cached_file_state)))
+        continue;
+      if (!refused.error) refused.error = marked_elsewhere(quoted_item(items[i]), place);
+      refused.positions.insert(i);
+    }
+  return refused;
+}
+
 // The count comes from a read, because a removal that is repeated after a lost reply finds nothing.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items) {
   MarkerQuery all;
-  for (std::size_t i = 0; i < items.size(); ++i) {
-    std::vector<LockName> locks = batch.names.all_locks_of(items[i]);
-    add_earlier_versions(all, i, batch, items[i], locks);
-    for (LockName& lock : locks) all.add(i, std::move(lock), batch.round);
-  }
+  for (std::size_t i = 0; i < items.size(); ++i) add_all_names(all, i, batch, items[i]);
   KLOCK_TRY(found, all.read(context, {}));
   std::vector<MarkerName> stored;
   std::vector<bool> has_mark(items.size());

@@ -42,6 +42,15 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
 // Extends those of `marks` that are done, if they are of a round without --once-ttl.
 Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt);
 
+struct RefusedItems {
+  std::set<std::size_t> positions;  // in `items`
+  std::optional<Error> error;       // about one of them
+};
+// The items that are marked in another state directory (app/marks/other_marks.hpp), except those that are
+// done by their `own` marks. `own` may be empty.
+RefusedItems find_refused_items(const Batch& batch, const Context& context, const Items& items,
+                                const ItemMarks& own = {});
+
 // Removes the marks of `items`, also those of earlier releases, and returns how many items had one.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);
 

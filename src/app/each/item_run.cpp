@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/item_run.hpp"
 
+#include "app/each/item_marks.hpp"
 #include "app/each/owed_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/run/run.hpp"
@@ -183,6 +184,11 @@ Result<std::optional<ItemResult>> prepare_item(const Batch& batch, Run& run, std
       give_up(result.end == ItemEnd::failed ? result.cause : "the file has changed or is missing");
       return result;
     }
+  // A call in another directory may have done the item since ours has read the marks.
+  if (RefusedItems refused = find_refused_items(batch, run.context(), {item}); refused.error) {
+    give_up(refused.error->what);
+    return ItemResult{.end = ItemEnd::refused, .error = std::move(refused.error)};
+  }
   if (const Status opened = open_item_output(batch, run, item, before); !opened) {
     give_up(opened.error().what);
     return report_failed_item(batch, run.context(), item, opened.error().what, "the command was not started");

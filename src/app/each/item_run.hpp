@@ -11,7 +11,7 @@ namespace klock {
 struct ItemResult {
   ItemEnd end = ItemEnd::untried;
   std::string cause = {};           // of a failure, without a word of the command
-  std::optional<Error> error = {};  // concerns the whole call, and has not been printed
+  std::optional<Error> error = {};  // not printed yet; ends the call, except with `refused`
   std::string output = {};          // of a failure with --output-dir: see ItemFailure::output
   bool has_other_version = false;   // with --changed, its mark has kept the item from its lock
 };

@@ -29,8 +29,9 @@ Status in_requests(const Batch& batch, const Context& context,
 
 // Only the items without a mark need an inspection.
 Status append_states(const Batch& batch, const Context& context, const Items& items,
-                     std::vector<ItemState>& states) {
+                     std::vector<ItemState>& states, std::optional<Error>& refusal) {
   KLOCK_TRY(marks, read_all_marks(batch, context, items, {}));
+  if (!refusal) refusal = find_refused_items(batch, context, items, marks).error;
   Items open;
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!marks[i].is_done) open.push_back(items[i]);
@@ -81,8 +82,13 @@ std::string line_of_item(const Batch& batch, const Context& context, std::string
 
 Status print_item_states(const Batch& batch, const Context& context) {
   std::vector<ItemState> states;
-  KLOCK_CHECK(in_requests(batch, context,
-                          [&](const Items& some) { return append_states(batch, context, some, states); }));
+  std::optional<Error> refusal;
+  KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) {
+    return append_states(batch, context, some, states, refusal);
+  }));
+  if (refusal)
+    context.tell(batch.request.name, "not all pending items would start: " + refusal->what,
+                 refusal->hint.text);
   const bool is_json = batch.request.json;
   std::string text = is_json ? "[" : "";
   for (std::size_t i = 0; i < states.size(); ++i) {

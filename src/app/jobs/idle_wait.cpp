@@ -2,6 +2,7 @@
 #include "app/jobs/idle_wait.hpp"
 
 #include "app/jobs/job_lookup.hpp"
+#include "app/jobs/user_jobs.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/wait/waiting.hpp"
@@ -26,10 +27,12 @@ struct Activity {
 
 // Finds the runs whose locks have other names than their jobs.
 Status add_runs(const Context& context, const std::vector<LockName>& jobs, Activity& activity) {
-  KLOCK_TRY(rows, read_jobs(context, {jobs.size() == 1 ? literal_pattern(jobs.front().name) : ""}));
+  KLOCK_TRY(rows, read_jobs_of_users(context, {jobs.size() == 1 ? literal_pattern(jobs.front().name) : ""}));
   for (const JobStatus& row : rows) {
     const std::string& name = row.lock.name;
-    if (activity.held.contains(name) || std::ranges::count(jobs, row.lock.key, &LockName::key) == 0) continue;
+    if (activity.held.contains(name) ||
+        std::ranges::count(jobs, lock_to_pause(context, row).key, &LockName::key) == 0)
+      continue;
     if (row.current) {
       KLOCK_TRY(state, context.store->inspect({name, row.current->key}, context.deadline(), {}));
       // Even if that run has just ended, the job may have others.

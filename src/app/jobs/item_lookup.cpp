@@ -5,6 +5,7 @@
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
+#include "app/users/user_contexts.hpp"
 
 #include <sys/stat.h>
 
@@ -51,6 +52,14 @@ Result<bool> is_batch_of(const Context& context, const std::string& name, const 
   return found && std::ranges::any_of(*found, &std::optional<BriefMarker>::has_value);
 }
 
+Result<bool> is_batch_of_any_user(const Context& context, const std::string& name,
+                                  const std::vector<LockName>& item) {
+  const UserContexts users(context, [&](const std::string& job) { return job == name; });
+  for (const Context* user : users.all())
+    if (auto is_batch = is_batch_of(*user, name, item); !is_batch || *is_batch) return is_batch;
+  return false;
+}
+
 }  // namespace
 
 Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
@@ -63,7 +72,7 @@ Result<std::vector<LockName>> item_spelled_as(const Context& context, const std:
   for (const NameWithItem& split : splits) {
     const std::string& name = split.names.batch().name;
     const std::vector<LockName> item = split.names.all_locks_typed_as(split.item);
-    KLOCK_TRY(is_batch, is_batch_of(context, name, item));
+    KLOCK_TRY(is_batch, is_batch_of_any_user(context, name, item));
     if (!is_batch) continue;
     if (item.empty()) break;
     KLOCK_TRY(typed, state_of_name(context, argument));

@@ -2,6 +2,7 @@
 #include "app/jobs/job_lookup.hpp"
 
 #include "app/lookup/flock_state.hpp"
+#include "app/users/user_contexts.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 
@@ -78,6 +79,7 @@ std::vector<JobStatus> rows_of_jobs(const Context& context, JobRecords records,
                     [&](const JobRun& run) { return run.host != host && dead.contains(run.id); });
     JobStatus& job = jobs.emplace_back(job_status(record, dead, pause, now_ms));
     job.name = shown_job_name(name);
+    job.user = user_of(context);
     job.lock = lock;
     if (state != states.end()) job.holders = state->second.holders;
     const auto has_item_key = [&](const JobRun& run) { return run.key.starts_with(lock.key + ':'); };
@@ -130,17 +132,17 @@ std::function<bool(const std::string&)> job_matcher(const std::string& pattern) 
   };
 }
 
-Result<std::vector<JobStatus>> read_jobs(const Context& context, const std::vector<std::string>& patterns) {
+std::function<bool(const std::string&)> jobs_matcher(const std::vector<std::string>& patterns) {
   std::vector<std::function<bool(const std::string&)>> matchers(patterns.size());
   std::ranges::transform(patterns, matchers.begin(), job_matcher);
-  const auto is_wanted = [&](const std::string& name) {
+  return [matchers](const std::string& name) {
     return matchers.empty() || std::ranges::any_of(matchers, [&](const auto& fits) { return fits(name); });
   };
-  KLOCK_TRY(jobs, judge_jobs(context, {}, is_wanted));
-  std::ranges::sort(jobs, {}, [](const JobStatus& job) {
-    return std::pair(job.name.starts_with('/'), std::string_view(job.name));
-  });
-  return jobs;
+}
+
+Result<std::vector<JobStatus>> read_jobs(const Context& context,
+                                         const std::function<bool(const std::string&)>& is_wanted) {
+  return judge_jobs(context, {}, is_wanted);
 }
 
 std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName& lock,

@@ -43,6 +43,12 @@ class TypedMarkerCheck final : public Acquisition {
 
 }  // namespace
 
+std::vector<MarkerName> marker_names(const LockName& lock, const Once& once) {
+  std::vector<MarkerName> names{{lock, once.key}};
+  if (auto typed = typed_marker_name(lock, once)) names.push_back(*std::move(typed));
+  return names;
+}
+
 Result<std::optional<Marker>> find_marker(LockStore& store, const LockName& lock, const Once& once,
                                           Instant deadline) {
   KLOCK_TRY(markers, store.markers());
@@ -56,9 +62,7 @@ Status extend_marker(LockStore& store, const Claim& claim, const Marker& found, 
   const Once& once = *claim.once;
   if (once.is_fixed || found.is_fixed || !found.expires_in || *found.expires_in >= k_marker_due) return {};
   KLOCK_TRY(markers, store.markers());
-  std::vector<MarkerName> names{{claim.lock, once.key}};
-  if (auto typed = typed_marker_name(claim.lock, once)) names.push_back(*std::move(typed));
-  return markers->extend_markers(names, once.keep, deadline, interrupt);
+  return markers->extend_markers(marker_names(claim.lock, once), once.keep, deadline, interrupt);
 }
 
 Result<bool> clear_marker(LockStore& store, const LockName& lock, const Once& once, Instant deadline) {

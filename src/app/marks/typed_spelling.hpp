@@ -10,6 +10,9 @@
 
 namespace klock {
 
+// One name for each spelling.
+std::vector<MarkerName> marker_names(const LockName& lock, const Once& once);
+
 // nullopt: there is no marker in either spelling.
 Result<std::optional<Marker>> find_marker(LockStore& store, const LockName& lock, const Once& once,
                                           Instant deadline);

@@ -2,6 +2,7 @@
 #include "app/reports/batch_lookup.hpp"
 
 #include "app/jobs/job_lookup.hpp"
+#include "app/users/user_contexts.hpp"
 
 #include <algorithm>
 
@@ -52,7 +53,8 @@ Status combine_reports(const Context& context, std::vector<ReportedJob>& found, 
     drop_outdated(reports, *job, !failures.empty());
     job->batch = batch_status(reports, std::move(failures), *job);
     if (!job->batch || job->batch->failed == 0) continue;
-    job->batch->dismissal = context.command("jobs", "--forget --failed " + lock_arguments(job->lock.name));
+    job->batch->dismissal = context.command(
+        "jobs", "--forget --failed " + user_option(context.other_user) + lock_arguments(job->lock.name));
     if (job->state == JobState::ok || job->state == JobState::is_new) job->state = JobState::failed;
   }
   return {};
@@ -66,6 +68,21 @@ Status add_records(const Context& context, const std::vector<ReportedJob>& found
     JobStatus job = job_status(parse_job(stored.records[one.job->lock.name]), {}, {}, stored.now_ms);
     job.lock = one.job->lock;
     *one.job = std::move(job);
+  }
+  return {};
+}
+
+Status add_batches_of_user(const Context& context, std::vector<JobStatus> jobs, Batches& batches,
+                           Interrupt interrupt) {
+  std::vector<JobStatus*> wanted;
+  for (JobStatus& job : jobs) wanted.push_back(&job);
+  KLOCK_TRY(found, read_reports(context, wanted, interrupt));
+  KLOCK_CHECK(add_records(context, found, interrupt));
+  KLOCK_CHECK(combine_reports(context, found, interrupt));
+  for (const JobStatus& job : jobs) {
+    if (!job.batch) continue;
+    const auto [known, is_new] = batches.emplace(job.lock.key, *job.batch);
+    if (!is_new) add_batch(known->second, *job.batch);
   }
   return {};
 }
@@ -107,17 +124,16 @@ Status add_batches(const Context& context, std::vector<JobStatus>& jobs) {
 Result<Batches> batches_of(const Context& context, const std::vector<LockState>& states,
                            Interrupt interrupt) {
   std::vector<JobStatus> jobs;
+  std::set<std::string> names;
   for (const LockState& state : states)
-    if (state.occupancy != Occupancy::held || state.mode != Mode::exclusive)
+    if (state.occupancy != Occupancy::held || state.mode != Mode::exclusive) {
       jobs.push_back({.name = {}, .lock = state.lock, .holders = state.holders});
-  std::vector<JobStatus*> wanted;
-  for (JobStatus& job : jobs) wanted.push_back(&job);
-  KLOCK_TRY(found, read_reports(context, wanted, interrupt));
-  KLOCK_CHECK(add_records(context, found, interrupt));
-  KLOCK_CHECK(combine_reports(context, found, interrupt));
+      names.insert(state.lock.name);
+    }
   Batches batches;
-  for (JobStatus& job : jobs)
-    if (job.batch) batches.emplace(job.lock.key, *std::move(job.batch));
+  if (jobs.empty()) return batches;
+  const UserContexts users(context, [&](const std::string& name) { return names.contains(name); });
+  for (const Context* user : users.all()) KLOCK_CHECK(add_batches_of_user(*user, jobs, batches, interrupt));
   return batches;
 }
 

@@ -12,8 +12,8 @@ namespace klock {
 // for each 1,000 failures.
 Status add_batches(const Context& context, std::vector<JobStatus>& jobs);
 
-// The batches among `states`, by their keys. Locks that are held exclusively need no request, and all others
-// together need one if none of them has a report.
+// The batches among `states`, by their keys, of all users (app/users). Locks that are held exclusively need
+// no request, and all others together need one if none of them has a report.
 Result<Batches> batches_of(const Context& context, const std::vector<LockState>& states, Interrupt interrupt);
 
 // Removes the failures that have got a new mark under their own key, from the lists of several batches.

@@ -5,6 +5,7 @@
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
+#include "jobs/host_store.hpp"
 #include "proc/procfs.hpp"
 #include "util/text/join.hpp"
 
@@ -26,6 +27,14 @@ void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
     if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
       run.context().tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
   run.warn(warn_of_denied_signal(denied));
+}
+
+void warn_of_lost_record(const Run& run) {
+  HostStore* const host = run.context().store->facets().host;
+  if (host == nullptr || run.request.once || run.plan.claims.front().job->is_call) return;
+  if (const Status place = run.request.expect ? host->check_place() : host->check_account(); !place)
+    run.warn(
+        Warning{"warning: klock jobs may miss this run: " + place.error().what, place.error().hint.text});
 }
 
 // Reports why the command cannot start, if that is so.
@@ -80,6 +89,7 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
   KLOCK_TRY(plan, make_plan(run.request, run.context()));
   run.plan = std::move(plan);
   if (adjust) adjust(run.plan);
+  if (!run.request.item) warn_of_lost_record(run);
   if (!prepare_start(run)) {
     record_failed_start(run);
     return false;

@@ -99,8 +99,8 @@ struct Work {
   bool earns_mark() const;  // with --once
 };
 
-// For --once, under the locks: checks that the marker could be written, and calls watch_disks(). Otherwise
-// releases the locks, reports the failure, and returns false.
+// For --once, under the locks: checks that the marker could be written and is in no other state directory,
+// and calls watch_disks(). Otherwise releases the locks, reports the failure, and returns false.
 Result<bool> prepare_mark(Run& run);
 
 // Sets Run::flush for the working directory and --output, except with --no-sync.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // What a run does before and after its command, so that the marker of --once means that the work is done.
 #include "app/marks/late_marker.hpp"
+#include "app/marks/other_marks.hpp"
 #include "app/run/run.hpp"
 #include "app/run/shell_command.hpp"
 #include "config/values/duration.hpp"
@@ -51,11 +52,14 @@ void watch_disks(Run& run) {
 Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
   KLOCK_TRY(markers, run.context().store->markers());
-  if (const Status prepared = markers->prepare_markers(); !prepared) {
+  const Status prepared = markers->prepare_markers();
+  if (const Status ready = prepared ? check_other_marks(run.context(), run.plan.claims.front()) : prepared;
+      !ready) {
     run.command.reset();
-    run.locks->give_up(prepared.error().what);
-    run.outcome.failed(prepared.error(), run.context().fail(run.request.name, prepared.error()));
-    record_failed_start(run);
+    run.locks->give_up(ready.error().what);
+    run.outcome.failed(ready.error(), run.context().fail(run.request.name, ready.error()));
+    // Work that is done elsewhere has not failed.
+    if (!prepared) record_failed_start(run);
     return false;
   }
   watch_disks(run);

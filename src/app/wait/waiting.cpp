@@ -68,7 +68,8 @@ void report_busy(const Context& context, const std::string& name, const Busy& bu
                                : "it does not wait because of '" + wait.typed + "' in " + wait.where;
   const std::string what =
       items > 1 && !busy.pause ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
-  const std::string advice = busy.pause            ? "'" + context.command("resume") + "' ends the pause"
+  const std::string advice = busy.pause ? "'" + context.command("resume") + "' ends the pause" +
+                                              (busy.pause->binds_all_users ? ", if root runs it" : "")
                              : waited || busy.full ? ""
                                                    : hint;
   status == k_exit_ok ? context.explain(name, what, advice) : context.tell(name, what, advice);

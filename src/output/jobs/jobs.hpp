@@ -10,6 +10,8 @@ namespace klock {
 // each job's last result, or the failures of its batch, below its row.
 std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std::size_t width = 0,
                        bool with_output = false);
+// For a message: "backup", or "backup (user ann)" if JobStatus::user is set. The text has no newline.
+std::string name_with_user(const std::string& name, const std::string& user);
 // One message for each job that is late, or whose record is damaged. `with_failed` adds the jobs that have
 // failed and are not paused.
 std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, const std::string& store);

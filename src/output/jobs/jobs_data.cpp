@@ -30,6 +30,7 @@ std::string jobs_json(const std::vector<JobStatus>& jobs) {
          {"paused", job.pause ? pause_json(*job.pause) : Json(nullptr)},
          {"runs", std::move(runs)},
          {"batch", batch_json(job.batch ? &*job.batch : nullptr)}});
+    if (!job.user.empty()) all.back()["user"] = job.user;
   }
   return indented(all);
 }
@@ -38,8 +39,8 @@ std::string jobs_prometheus(const std::vector<JobStatus>& jobs, const std::strin
   // Two names may give the same label, and a duplicate series makes the whole scrape fail.
   std::map<std::string, JobStatus> labelled;
   for (const JobStatus& job : jobs) {
-    const std::string labels =
-        "{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) + "\"} ";
+    const std::string labels = "{store=\"" + label_value(store) + "\",name=\"" + label_value(job.name) +
+                               (job.user.empty() ? "" : "\",user=\"" + label_value(job.user)) + "\"} ";
     JobStatus& shown = labelled.try_emplace(labels, job).first->second;
     const bool has_failed = shown.has_failure() || job.has_failure();
     if (job.state == JobState::late) shown = job;

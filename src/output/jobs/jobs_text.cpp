@@ -124,14 +124,16 @@ std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
   return std::reduce(widths.begin(), widths.end(), gap * (widths.size() - 1));
 }
 
-void narrow_to(std::size_t width, std::vector<TableRow>& rows) {
+// `added` is the number of columns that have been added to those of job_row(), before the host.
+void narrow_to(std::size_t width, std::vector<TableRow>& rows, std::size_t added) {
   const auto excess = [&] { return std::max(table_width(rows, 1), width) - width; };
-  for (const std::size_t column : {rows.front().size() - 1, k_took_column})
+  for (const std::size_t column : {rows.front().size() - 1, k_took_column + added})
     if (excess() > 0)
       for (TableRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
-  std::size_t longest = column_widths(rows)[k_host_column];
-  longest -= std::min(excess(), longest - rows.front()[k_host_column].size());
-  for (TableRow& row : rows) row[k_host_column] = fit_to_width(row[k_host_column], longest);
+  const std::size_t host = k_host_column + added;
+  std::size_t longest = column_widths(rows)[host];
+  longest -= std::min(excess(), longest - rows.front()[host].size());
+  for (TableRow& row : rows) row[host] = fit_to_width(row[host], longest);
 }
 
 }  // namespace
@@ -142,7 +144,13 @@ std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std:
   std::vector<TableRow> rows{
       {"JOB", "STATE", "LAST RUN", "HOST", "TOOK", "RESULT", "LAST SUCCESS", "RECENT"}};
   for (const JobStatus& job : jobs) rows.push_back(job_row(job));
-  if (width != 0) narrow_to(width, rows);
+  // Only root sees the jobs of others. The column follows the state, so that the first two keep their places.
+  const bool has_users = std::ranges::any_of(jobs, [](const JobStatus& job) { return !job.user.empty(); });
+  for (std::size_t i = 0; has_users && i < rows.size(); ++i)
+    rows[i].insert(rows[i].begin() + 2, i == 0                     ? "USER"
+                                        : jobs[i - 1].user.empty() ? "root"
+                                                                   : escape_text(jobs[i - 1].user, 64));
+  if (width != 0) narrow_to(width, rows, has_users ? 1 : 0);
   const std::size_t room = width != 0 ? width : k_usual_columns;
   const bool is_tight = table_width(rows, 2) > room && (width != 0 || table_width(rows, 1) <= room);
   std::vector<std::string> lines = aligned(rows, is_tight ? 1 : 2);
@@ -158,11 +166,17 @@ std::string jobs_table(const std::vector<JobStatus>& jobs, bool has_colour, std:
   return text;
 }
 
+std::string name_with_user(const std::string& name, const std::string& user) {
+  return user.empty() ? name : name + " (user " + user + ')';
+}
+
 std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, const std::string& store) {
   std::string text;
   for (const JobStatus& job : jobs) {
     if (job.state == JobState::damaged) {
-      text += about(job.name, "its record is damaged", store, "the job's next run mends it") + "\n";
+      text += about(name_with_user(job.name, job.user), "its record is damaged", store,
+                    "the job's next run mends it") +
+              "\n";
       continue;
     }
     const bool is_late = job.state == JobState::late;
@@ -179,7 +193,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
     else if (job.batch && job.batch->failed > 0)
       last += (last.empty() ? "" : "; ") + failed_items_of(*job.batch);
     if (const std::string place = place_of_output(job); !place.empty()) last += "; " + place;
-    text += about(job.name, what, store, last) + "\n";
+    text += about(name_with_user(job.name, job.user), what, store, last) + "\n";
   }
   return text;
 }

@@ -15,6 +15,7 @@
 #include "store/local/history/markers.hpp"
 #include "store/local/history/report_files.hpp"
 #include "store/local/history/statistics_file.hpp"
+#include "store/local/host/host_directories.hpp"
 #include "store/local/lockfile/newest_file.hpp"
 #include "store/local/session/local_acquisition.hpp"
 #include "store/local/session/token_hold.hpp"
@@ -47,18 +48,22 @@ constexpr Capabilities k_capabilities{.leases = false,
 
 class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore {
  public:
-  LocalStore(const std::string& directory, std::string prefix, const std::string& cross_user)
+  LocalStore(const std::string& directory, const StateDirectory& state, std::string prefix,
+             const std::string& cross_user)
       : LockStore(k_capabilities),
         directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
-        markers_(directory),
-        events_(directory),
-        statistics_(directory),
-        jobs_(directory, prefix),
-        reports_(directory),
-        prefix_(std::move(prefix)) {}
+        markers_(state),
+        events_(state),
+        statistics_(state),
+        jobs_(state, prefix),
+        reports_(state),
+        prefix_(std::move(prefix)) {
+    if (!state.is_chosen) host_.emplace(*this, state, prefix_);
+  }
 
   std::string describe() const override { return "local:" + directory_->path(); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    if (host_) host_->announce();
     return std::make_unique<LocalAcquisition>(local_claim(std::move(claim)));
   }
   std::unique_ptr<Hold> attach(Claim claim) override {
@@ -75,7 +80,9 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
                                             std::span<const Holder> holders) override {
     return evict_local(*directory_, request, holders);
   }
-  Facets facets() override { return {this, this, this, this, this, nullptr, &reports_}; }
+  Facets facets() override {
+    return {this, this, this, this, this, nullptr, &reports_, host_ ? &*host_ : nullptr};
+  }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
@@ -83,7 +90,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
     return markers_.read(markers);
   }
-  Status prepare_markers() override { return markers_.try_writing(); }
+  Status prepare_markers() override {
+    if (host_) KLOCK_CHECK(host_->check_place());
+    return markers_.try_writing();
+  }
   Status add_marker(const Claim& claim, const std::string& note, Instant, Interrupt) override {
     KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
     return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.in_series);
@@ -105,6 +115,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     std::vector<Finding> findings = examine_directory(*directory_);
+    if (host_) findings.push_back(host_->examine());
     for (const auto& fault : {events_.examine(), statistics_.examine(), jobs_.examine(), markers_.examine()})
       if (fault) findings.push_back(*fault);
     if (!directory_->cross_user().empty())
@@ -141,26 +152,40 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     KLOCK_CHECK(directory_->prepare());
+    if (host_) host_->announce();
     return append_lines(name, lines);
   }
   void on_lost_result(const std::function<void(const std::string&, const Error&)>& tell) override {
     tell_lost_result_ = tell;
   }
-  Result<bool> forget_job(const std::string& name, Instant) override { return jobs_.forget(name); }
+  Result<bool> forget_job(const std::string& name, Instant) override {
+    KLOCK_TRY(was_there, jobs_.forget(name));
+    if (host_) host_->note_expectation(name, false);
+    return was_there;
+  }
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant) override {
     KLOCK_CHECK(directory_->prepare());
-    return markers_.put(lock.key, {k_pause_key, time}, who);
+    if (host_) KLOCK_CHECK(host_->check_place());
+    KLOCK_CHECK(markers_.put(lock.key, {k_pause_key, time}, who));
+    return host_ ? host_->spread_pause(lock, who, time) : Status();
   }
+  // Our own copy goes last, so that the job shows as paused for as long as any copy is left.
   Result<bool> resume(const LockName& lock, Instant) override {
-    return markers_.clear(lock.key, k_pause_key);
+    KLOCK_TRY(was_spread, host_ ? host_->end_spread_pause(lock) : false);
+    KLOCK_TRY(was_here, markers_.clear(lock.key, k_pause_key));
+    return was_spread || was_here;
   }
 
  private:
   Status append_lines(const std::string& name, const std::string& lines) const {
     auto written = jobs_.append(name, lines);
+    const std::vector<JobLine> parsed = parse_job_lines(lines);
+    for (const JobLine& line : parsed)
+      if (host_ && line.expect && line.kind != JobLine::Kind::end)
+        host_->note_expectation(name, line.expect != Milliseconds());
     const auto counts = [](const JobLine& line) { return line.has_result() || line.is_success(); };
     if (!written && written.error().kind == ErrorKind::no_room && tell_lost_result_ &&
-        std::ranges::any_of(parse_job_lines(lines), counts))
+        std::ranges::any_of(parsed, counts))
       tell_lost_result_(name, written.error());
     return written;
   }
@@ -169,7 +194,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Result<LockState> read_state(const LockName& lock, QueueDetail detail) const {
     KLOCK_TRY(state, read_holds(lock, detail));
-    state.pause = markers_.pause_of(lock.key);
+    state.pause = markers_.binding_pause(lock, prefix_);
     return state;
   }
   Result<LockState> read_holds(const LockName& lock, QueueDetail detail) const;
@@ -183,6 +208,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const JobFile jobs_;
   ReportFiles reports_;
   const std::string prefix_;
+  std::optional<HostDirectories> host_;  // only in the default store
   std::function<void(const std::string&, const Error&)> tell_lost_result_;
 };
 
@@ -308,7 +334,8 @@ std::unique_ptr<LockStore> open_local_store(const std::string& directory, const 
 
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
                                             const std::string& cross_user) {
-  return std::make_unique<LocalStore>(directory, prefix, cross_user);
+  return std::make_unique<LocalStore>(directory, directory.empty() ? default_state_directory() : directory,
+                                      prefix, cross_user);
 }
 
 std::optional<Finding> missing_exclusion(const std::string& directory) {

@@ -7,6 +7,7 @@ import os
 import stat
 
 import pytest
+from support.accounts import ACCOUNTS
 from support.hosts import DAEMON, become
 from support.runner import NOBODY
 
@@ -15,6 +16,7 @@ ALL = "/run/lock/klock.all"
 STATE = f"home{NOBODY}/.local/state/klock"
 GROUP = "klock run --url local:/var/lib/work/group/new"  # "group" is nobody's, 2775
 HERE = "klock run --url local:/var/lib/work/here"
+HOMELESS = " ".join(["HOME=/usr", *become(NOBODY)])
 FULL_LOG = f"{HERE} n true; truncate -s 2M here/events.log"
 
 # Who, what he runs, the file that `look` looks at, its owner, its mode.
@@ -57,6 +59,15 @@ MADE = {
         ("root", "klock run n look", ALL, 0, 0o1777),
         ("nobody", "klock run n look", f"{ALL}/klock:n.lock", NOBODY, 0o444),
     ],
+    "accounts.cpp host_directories.cpp": [
+        ("root", "klock run n true; look", ACCOUNTS, 0, 0o1777),
+        ("root", "klock run n true; look", f"{ACCOUNTS}/0", 0, 0o711),
+        ("root", "klock pause --for 1ms n; look", f"{ACCOUNTS}/0/once", 0, 0o711),
+        ("root", "klock pause --for 1ms n; look", f"{ACCOUNTS}/0/once/*", 0, 0o644),
+        ("root", f"klock run n true; {HOMELESS} klock run n true; look", f"{ACCOUNTS}/{NOBODY}", NOBODY, 0o700),
+        ("root", f"klock run n true; {HOMELESS} klock run n true; look", f"{ACCOUNTS}/{NOBODY}/klock", NOBODY, 0o700),
+        ("root", f"klock run n true; {HOMELESS} klock run --expect 1h n true; look", f"{ACCOUNTS}/{NOBODY}/*.expected", NOBODY, 0o700),
+    ],
     "outcome_file.cpp": [
         ("root", "install -o 1 -m 640 /dev/null o; klock run --outcome-file o n true; test -s o; look", "o", 1, 0o640),
         ("root", f"touch group/o; chmod 644 group/o; {' '.join(become(NOBODY))} klock run --outcome-file group/o n true; look",
@@ -84,6 +95,7 @@ IN_THE_WAY = {
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
+    "accounts.cpp": [(f"{ACCOUNTS}/notes", "klock run n true; klock jobs")],
     "caller_stderr.cpp": [],  # it creates no file: see scripts/test_keeper_messages.py
 }
 
@@ -107,7 +119,7 @@ def shell(user, script, **options):
 
 
 def start_afresh(host):
-    shell(host.root, f"cd /var/lib/work; rm -rf group here home* o a {ALL};"
+    shell(host.root, f"cd /var/lib/work; rm -rf group here home* o a {ALL} {ACCOUNTS};"
                      f"install -d -o {NOBODY} -g {NOBODY} -m 2775 group")
 
 

@@ -6,6 +6,7 @@ import os
 import pathlib
 
 import pytest
+from support.accounts import ACCOUNTS, account, does, rows
 from support.hosts import become
 from support.mounts import after_mounts
 from support.runner import NOBODY, let_go
@@ -26,8 +27,20 @@ def service(host, uid, *writable, env=()):
     return inside
 
 
+def dynamic_service(host, private, *writable, env, uid=DYNAMIC):
+    """Only root may enter /var/lib/private, so systemd gives the service a copy that has only its own directory."""
+    inside = service(host, uid, private, *writable, env=env)
+    hide = f"mount --bind {private} /mnt; mount -t tmpfs -o mode=755 none /var/lib/private; mkdir {private}; mount --move /mnt {private}"
+    inside.through[len(host.root.through):len(host.root.through)] = ["unshare", "--mount", "sh", "-ec", hide + '; exec "$@"', "sh"]
+    return inside
+
+
+def settings(name):
+    return [line.split("=", 1)[1] for line in UNIT.read_text().splitlines() if line.startswith(name + "=")]
+
+
 def setting(name):
-    (value,) = [line.split("=", 1)[1] for line in UNIT.read_text().splitlines() if line.startswith(name + "=")]
+    (value,) = settings(name)
     return value
 
 
@@ -67,8 +80,9 @@ def test_a_service_that_cannot_exclude_other_users_is_told_how(host):
 def test_the_hardened_unit(host):
     state = "/var/lib/" + setting("StateDirectory")
     private = "/var/lib/private/" + setting("StateDirectory")  # where systemd keeps it for a dynamic user
-    shell(host.root, f"install -d -m 1777 {COMMON}; install -d -o {DYNAMIC} {private}; ln -s {private} {state}")
-    inside = service(host, DYNAMIC, setting("ReadWritePaths"), private, env=[setting("Environment").split("=")])
+    shell(host.root, f"install -d -m 1777 {COMMON} {ACCOUNTS}; install -d -m 700 /var/lib/private; install -d -o {DYNAMIC} {private};"
+                     f"ln -s {private} {state}")
+    inside = dynamic_service(host, private, *(path.lstrip("-") for path in settings("ReadWritePaths")), env=[setting("Environment").split("=")])
     _, *words, _ = setting("ExecStart").split()
     name = words[-2]
     holder = host.nobody.hold(name)
@@ -79,6 +93,32 @@ def test_the_hardened_unit(host):
         assert (done.status, done.out, done.err) == (0, printed, "")
     assert "released" in inside.run("log", name).out
     assert os.listdir(host.path(private)) == ["klock"]
+    assert rows(host.root)[f"uid {DYNAMIC}", name] == "ok"
+    does(host.root, "pause", name, "--for", "1h")
+    assert inside.run(*words, "false").status == int(setting("SuccessExitStatus"))
+    does(host.root, "resume", name)
+    # systemd may choose another user for the next start.
+    shell(host.root, f"chown -R {DYNAMIC + 1} {private}")
+    does(dynamic_service(host, private, COMMON, ACCOUNTS, env=[setting("Environment").split("=")], uid=DYNAMIC + 1), *words, "false", status=1)
+    listed = does(host.root, "jobs", "--failed")
+    assert f"uid {DYNAMIC + 1}" in listed.out and listed.err == ""
+
+
+def test_a_service_that_may_not_write_to_its_users_private_directory_uses_its_own(host):
+    shell(host.root, f"install -d -m 1777 {COMMON} {ACCOUNTS}; install -d -o 7301 /var/lib/state")
+    does(account(host, 7301), "run", "n", "true")
+    inside = service(host, 7301, COMMON, "/var/lib/state", env=[("XDG_STATE_HOME", "/var/lib/state")])
+    assert [does(inside, "run", "--once", "today", "n", "echo", "ran").out for _ in range(2)] == ["ran\n", ""]
+
+
+def test_a_service_that_may_not_announce_its_directory_runs_as_an_island(host):
+    shell(host.root, f"install -d -m 1777 {COMMON} {ACCOUNTS}; install -d -o {DYNAMIC} /var/lib/state")
+    inside = service(host, DYNAMIC, COMMON, "/var/lib/state", env=[("XDG_STATE_HOME", "/var/lib/state")])
+    for printed in "ran\n", "":
+        done = does(inside, "run", "--expect", "1h", "--once", "today", "n", "echo", "ran")
+        assert (done.out, done.err) == (printed, "")
+    assert rows(host.root) == {} and f"ReadWritePaths=-{ACCOUNTS}" in does(inside, "doctor").out
+    assert f"ReadWritePaths=-{ACCOUNTS}" in does(service(host, DYNAMIC, COMMON), "run", "--once", "today", "n", "true", status=77).err
 
 
 @pytest.mark.parametrize("source, directory, warns", [("systemd-private-1f-job.service-Ab", "/var/tmp/locks", True),

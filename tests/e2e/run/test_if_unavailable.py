@@ -270,7 +270,8 @@ def test_the_wait_ends_with_what_was_wrong(store, down, name):
 
 def test_a_log_that_cannot_be_written_is_told(make_klock, name, as_nobody):
     klock = make_klock(f"redis://127.0.0.1:{free_port()}")
-    klock.env["HOME"] = klock.env["XDG_STATE_HOME"] = "/nonexistent"
+    klock.env["HOME"] = klock.env["XDG_STATE_HOME"] = "/nonexistent/home"
+    klock.env["TMPDIR"] = "/nonexistent"  # so that the user gets no place in /var/lib/klock.all
     done = as_nobody(klock, "run", "--if-unavailable", "run", name, "--", "true")
     assert done.wait() == 0 and done.err.count("\n") == 2 and "log" in done.err
 

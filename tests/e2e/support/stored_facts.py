@@ -5,6 +5,7 @@ import json
 import re
 
 from . import each
+from .accounts import with_env
 from .records import jobs, story
 from .runner import let_go
 from .users import shell
@@ -343,6 +344,38 @@ class Results:
     def check(store, _):
         (group,) = shown(store.klock, "stats", "checks")
         assert part(group, "succeeded", "failed") == (1, 1) and group["last_success"] and group["last_failure"]
+
+
+@fact
+class UsersOfAHost:
+    """Only the default store has other users."""
+
+    def make(store):
+        needs(store.klock, "jobs", "--user")
+        if not store.other_users:
+            return None
+        root, homeless = store.other_users[0], with_env(store.other_users[1], HOME="/usr")
+        do(homeless, "run", "--once", "k", "--expect", "1h", "newsletter", "true")
+        for name in "retired", "unmounted":
+            shell(homeless, f"mkdir -p {name}/klock")
+            do(with_env(homeless, XDG_STATE_HOME=f"/var/lib/work/{name}"), "run", "--expect", "1h", name, "true")
+        shell(root, "rm -r retired unmounted")
+        do(root, "jobs", "--forget", "--user", "daemon", "retired")
+        do(root, "pause", "rollout", "--for", "1h", "-m", MESSAGE)
+        do(homeless, "pause", "digest", "--for", "1h")
+
+    def check(store, _):
+        if not store.other_users:
+            return
+        root, homeless = store.other_users[0], with_env(store.other_users[1], HOME="/usr")
+        assert [part(job, "user", "state") for job in shown(root, "jobs", "newsletter")] == [("daemon", "ok")]
+        assert do(homeless, "run", "--once", "k", "newsletter", "echo", "ran").out == ""
+        check = do(root, "jobs", "--check", "unmounted*", status=1)
+        assert "unmounted: cannot be checked" in check.out and "retired" not in check.err
+        do(root, "jobs", "--forget", "--user", "daemon", "unmounted")
+        assert shown(store.klock, "status", "rollout")[0]["paused"]["message"] == MESSAGE
+        shell(homeless, "mkdir -p later/klock")
+        do(with_env(homeless, XDG_STATE_HOME="/var/lib/work/later"), "run", "digest", "true", status=75)
 
 
 # Only a process that is under way reads the next two. So their checks get an empty store, start that process, and then call

@@ -82,11 +82,11 @@ Items Schedule::items_to_read() const {
   return first_items(unread_, k_items_per_request);
 }
 
-void Schedule::on_marks(const std::vector<bool>& marked, Instant now) {
+void Schedule::on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused) {
   for (std::size_t i = 0; i < marked.size(); ++i)
     if (marked[i])
       tally_.set(unread_[i], Tally::State::done);
-    else
+    else if (!refused.contains(i))
       queue_.push_back(unread_[i]);
   unread_ = unread_.subspan(marked.size());
   if (!has_read_marks()) return;

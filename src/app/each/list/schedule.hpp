@@ -10,15 +10,28 @@
 #include <deque>
 #include <functional>
 #include <optional>
+#include <set>
 
 namespace klock {
 
 enum class ItemState { pending, running, paused, done };
 
 // How the turn of an item has ended. `skipped`: another call has done it. `untried`: a signal or an error
-// came before the command. The last three are about the file of --changed, and leave the item: the file is
-// `changed` or `missing` before the command, or `rewritten` during a command that has succeeded.
-enum class ItemEnd : char { done, failed, skipped, busy, paused, untried, changed, missing, rewritten };
+// came before the command. `refused`: another state directory has its mark, so the item is left. The last
+// three are about the file of --changed, and leave the item: the file is `changed` or `missing` before the
+// command, or `rewritten` during a command that has succeeded.
+enum class ItemEnd : char {
+  done,
+  failed,
+  skipped,
+  busy,
+  paused,
+  untried,
+  refused,
+  changed,
+  missing,
+  rewritten
+};
 
 struct ItemCounts {
   std::size_t done = 0;     // by any call
@@ -63,7 +76,8 @@ class Schedule {
 
   // The steps. A result has one element for each item that was asked for.
   Items items_to_read() const;
-  void on_marks(const std::vector<bool>& marked, Instant now);
+  // The items at the positions `refused` are left.
+  void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
   Items items_to_inspect() const;
   // `calls` is the number of calls at work, including this one; nullopt: this call may not count them.
   void on_states(const std::vector<ItemState>& states, std::optional<std::size_t> calls, Instant now);

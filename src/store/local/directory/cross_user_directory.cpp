@@ -31,16 +31,6 @@ void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
   if (info.st_uid == 0 || change_owner(fd.get(), 0, 0)) fchmod(fd.get(), mode);
 }
 
-// Frees the name by removing the file. A directory or a file with content is renamed instead, so that no data
-// is lost.
-bool clear_away(int parent, const std::string& name, const struct stat& info) {
-  const bool has_content = S_ISDIR(info.st_mode) || (S_ISREG(info.st_mode) && info.st_size > 0);
-  if (!has_content) return unlinkat(parent, name.c_str(), 0) == 0;
-  const std::string aside =
-      name.substr(0, name.rfind('/') + 1) + ".not-klocks-" + std::to_string(random_below(UINT64_MAX));
-  return renameat(parent, name.c_str(), parent, aside.c_str()) == 0;
-}
-
 Fd not_opened(int code) {
   errno = code;
   return {};
@@ -75,6 +65,14 @@ Fd open_regular(int parent, const std::string& name) {
 }
 
 }  // namespace
+
+bool clear_away(int parent, const std::string& name, const struct stat& info) {
+  const bool has_content = S_ISDIR(info.st_mode) || (S_ISREG(info.st_mode) && info.st_size > 0);
+  if (!has_content) return unlinkat(parent, name.c_str(), 0) == 0;
+  const std::string aside =
+      name.substr(0, name.rfind('/') + 1) + ".not-klocks-" + std::to_string(random_below(UINT64_MAX));
+  return renameat(parent, name.c_str(), parent, aside.c_str()) == 0;
+}
 
 Fd open_cross_user_directory(int parent, const std::string& name, Want want) {
   const bool as_root = want == Want::make && geteuid() == 0;
@@ -120,14 +118,14 @@ bool leads_to(int parent, const std::string& name, const Fd& file) {
          is_same_inode(there, ours);
 }
 
-std::vector<std::string> names_in(const Fd& directory) {
+std::vector<std::string> names_in(const Fd& directory, std::size_t most) {
   std::vector<std::string> names;
   if (!directory) return names;
   Fd own(openat(directory.get(), ".", k_read_only | O_DIRECTORY));
   const Directory entries(own ? fdopendir(own.get()) : nullptr);
   if (!entries) return names;
   own.release();
-  while (const dirent* entry = readdir(entries.get()))
+  for (const dirent* entry = nullptr; names.size() < most && (entry = readdir(entries.get())) != nullptr;)
     if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
   return names;
 }

@@ -5,6 +5,9 @@
 #include "lease/diagnosis.hpp"
 #include "util/fd.hpp"
 
+#include <sys/stat.h>
+
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -30,7 +33,12 @@ Fd open_cross_user_file(int parent, const std::string& name, Want want);
 // Whether `name` still leads to the file that is open.
 bool leads_to(int parent, const std::string& name, const Fd& file);
 
-std::vector<std::string> names_in(const Fd& directory);
+// Frees the name by removing the file, of which `info` tells. A directory or a file with content is renamed
+// instead, so that no data is lost.
+bool clear_away(int parent, const std::string& name, const struct stat& info);
+
+// Leaves out the names that begin with a dot.
+std::vector<std::string> names_in(const Fd& directory, std::size_t most = SIZE_MAX);
 
 // For the doctor: whether the directory at `path` lets our holds exclude other users. Creates nothing.
 Finding examine_cross_user_directory(const std::string& path);

@@ -139,7 +139,7 @@ bool is_event_log(const Fd& file, off_t size) {
 
 }  // namespace
 
-EventFile::EventFile(const std::string& chosen) : file_(chosen, "events.log", "log", is_event_log) {}
+EventFile::EventFile(const StateDirectory& directory) : file_(directory, "events.log", "log", is_event_log) {}
 
 // Rotates the full log, unless another process has locked it or rotated it already. A line that another
 // process is about to write goes to the renamed file, which read() reads too.

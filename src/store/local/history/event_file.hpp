@@ -16,10 +16,10 @@ namespace klock {
 // once.
 class EventFile {
  public:
-  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
-  explicit EventFile(const std::string& chosen);
+  // Touches no file.
+  explicit EventFile(const StateDirectory& directory);
 
-  // Errors: refused, system. Having no directory for the log (HOME is not set) is a system error.
+  // Errors: refused, system.
   Status append(const Event& event) const;
 
   // Whether append() is likely to succeed. Creates the file if needed.

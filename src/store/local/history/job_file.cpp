@@ -57,8 +57,8 @@ JobsInFile read_job_file(const Fd& file) {
 
 }  // namespace
 
-JobFile::JobFile(const std::string& chosen, const std::string& prefix)
-    : file_(chosen, "statistics.jobs", "job records", is_job_file), prefix_(job_field(prefix)) {}
+JobFile::JobFile(const StateDirectory& directory, const std::string& prefix)
+    : file_(directory, "statistics.jobs", "job records", is_job_file), prefix_(job_field(prefix)) {}
 
 Status JobFile::append(const std::string& name, const std::string& lines) const {
   KLOCK_TRY(opened, file_.open(O_APPEND));
@@ -86,6 +86,11 @@ Result<StoredJobs> JobFile::read(const std::string& name) const {
   if (found.ends_in_damage) jobs.records.emplace(k_unknown_job, "");
   if (!name.empty()) std::erase_if(jobs.records, [&](const auto& job) { return job.first != name; });
   return jobs;
+}
+
+off_t JobFile::size() const {
+  struct stat info {};
+  return lstat(file_.path().c_str(), &info) == 0 ? info.st_size : 0;
 }
 
 Result<bool> JobFile::forget(const std::string& name) const {

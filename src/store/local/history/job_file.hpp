@@ -12,11 +12,12 @@ namespace klock {
 // No call waits for more than 200 ms. Thread-safe. Errors: no_room, refused, system.
 class JobFile {
  public:
-  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
-  JobFile(const std::string& chosen, const std::string& prefix);
+  // Touches no file.
+  JobFile(const StateDirectory& directory, const std::string& prefix);
 
   Status append(const std::string& name, const std::string& lines) const;
   Result<StoredJobs> read(const std::string& name) const;  // see JobStore::read_jobs(); creates no file
+  off_t size() const;                                      // in bytes
   Result<bool> forget(const std::string& name) const;
   std::optional<Finding> examine() const {
     const auto fault = file_.examine();

@@ -2,12 +2,14 @@
 #include "store/local/history/markers.hpp"
 
 #include "lease/stored_json.hpp"
+#include "store/local/directory/accounts.hpp"
+#include "store/local/directory/cross_user_directory.hpp"
 #include "store/local/directory/incremental_gc.hpp"
 #include "store/local/directory/lock_directory.hpp"
-#include "store/local/directory/state_directory.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/files/file_limit.hpp"
+#include "util/small_file.hpp"
 #include "util/text/number.hpp"
 #include "util/text/shell_word.hpp"
 
@@ -109,8 +111,8 @@ int move_marker(const std::string& from, const std::vector<std::string>& places)
 
 }  // namespace
 
-Markers::Markers(const std::string& chosen)
-    : directory_(chosen.empty() ? state_directory() : chosen), in_lock_directory_(!chosen.empty()) {
+Markers::Markers(const StateDirectory& directory)
+    : state_directory_(directory.path), directory_(directory.path), in_lock_directory_(directory.is_chosen) {
   if (!in_lock_directory_ && !directory_.empty()) directory_ += "/once";
 }
 
@@ -124,9 +126,7 @@ std::string Markers::place(const std::string& lock_key, const std::string& once_
 // How many paths a marker may have. In a sticky directory nobody can replace another user's marker, not even
 // an expired one, so there a marker has several possible paths.
 Result<int> Markers::count_places() const {
-  if (directory_.empty())
-    return failure(ErrorKind::system, "there is no place for the markers of --once: HOME is not set",
-                   "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
+  if (directory_.empty()) return no_state_directory();
   struct stat info {};
   return stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0 ? k_sticky_places : 1;
 }
@@ -172,6 +172,32 @@ Result<BriefMarkers> Markers::read(const std::vector<MarkerName>& markers) const
 std::optional<Pause> Markers::pause_of(const std::string& lock_key) const {
   if (directory_.empty() || access(place(lock_key, k_pause_key, 0).c_str(), F_OK) != 0) return std::nullopt;
   return find(lock_key, k_pause_key).value_or(std::nullopt);
+}
+
+std::optional<Pause> pause_of_root(const LockName& lock, const std::string& prefix) {
+  const Markers pauses(StateDirectory::of_one_user(account_directory(0)));
+  std::optional<Pause> pause = pauses.pause_of(lock.key);
+  if (!pause && lock.key != prefix + lock.name) pause = pauses.pause_of(prefix + lock.name);
+  if (pause) pause->binds_all_users = true;
+  return pause;
+}
+
+// Root's own directory has a copy of each of its pauses.
+std::optional<Pause> Markers::binding_pause(const LockName& lock, const std::string& prefix) const {
+  std::optional<Pause> own = pause_of(lock.key);
+  return own || in_lock_directory_ || geteuid() == 0 ? own : pause_of_root(lock, prefix);
+}
+
+void Markers::copy_from(const Markers& source) const {
+  for (const std::string& name :
+       names_in(Fd(open(source.directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)))) {
+    const std::string text = read_small_file(source.directory_ + '/' + name, k_largest_marker);
+    if (text.empty() || !prepare()) continue;
+    const std::string path = directory_ + '/' + name;
+    const Fd file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    // A part of a marker would count for ever.
+    if (file && fill_marker(file, text, {}, {}) != 0) unlink(path.c_str());
+  }
 }
 
 // The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
@@ -257,7 +283,7 @@ Status Markers::try_writing() const {
 Status Markers::prepare() const {
   if (in_lock_directory_) return {};
   struct stat info {};
-  if (!make_private_directories(state_directory()) || !make_directory(directory_, 0700) ||
+  if (!make_private_directories(state_directory_) || !make_directory(directory_, 0700) ||
       lstat(directory_.c_str(), &info) != 0)
     return path_failure("cannot create the directory of markers", directory_, errno);
   if (!is_trusted(info))
@@ -296,7 +322,7 @@ void Markers::collect_garbage(bool in_series) const {
 
 std::optional<Finding> Markers::examine() const {
   if (in_lock_directory_) return std::nullopt;
-  for (const std::string& path : {state_directory(), directory_}) {
+  for (const std::string& path : {state_directory_, directory_}) {
     struct stat info {};
     if (stat(path.c_str(), &info) != 0) break;
     if (!is_trusted(info))

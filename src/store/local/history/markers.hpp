@@ -5,6 +5,7 @@
 #include "lease/claim.hpp"
 #include "lease/diagnosis.hpp"
 #include "lease/facets.hpp"
+#include "store/local/directory/state_directory.hpp"
 #include "util/result.hpp"
 
 #include <optional>
@@ -18,17 +19,22 @@ namespace klock {
 // wall clock. Holding a lock gives exclusive access to its markers.
 class Markers {
  public:
-  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
-  explicit Markers(const std::string& chosen);
+  // Touches no file.
+  explicit Markers(const StateDirectory& directory);
 
-  // Returns nullopt if there is no marker or it has expired. Errors: refused, system. Having no directory for
-  // markers (HOME is not set) is a system error.
+  // Returns nullopt if there is no marker or it has expired. Errors: refused, system.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
   // Like find() for each of `markers`, but faster.
   Result<BriefMarkers> read(const std::vector<MarkerName>& markers) const;
 
   // A pause that cannot be read counts as none, because locks work without any place for markers.
   std::optional<Pause> pause_of(const std::string& lock_key) const;
+
+  // The pause that keeps this user from `lock`: the one in here or, in the default store, root's.
+  std::optional<Pause> binding_pause(const LockName& lock, const std::string& prefix) const;
+
+  // Copies the markers that this directory lacks. Best effort.
+  void copy_from(const Markers& source) const;
 
   // The marker is on disk when the call returns. Also removes some expired markers, but less often for
   // Claim::in_series. Errors: as for find().
@@ -62,8 +68,13 @@ class Markers {
   std::string temporary_path() const;
   void collect_garbage(bool in_series) const;
 
+  std::string state_directory_;
   std::string directory_;  // empty: there is no directory for markers
   bool in_lock_directory_;
 };
+
+// The pause by which root binds all users of the default store (accounts.hpp). Root pauses the jobs of others
+// by their names, so the lock of a run with --key is paused with its name too.
+std::optional<Pause> pause_of_root(const LockName& lock, const std::string& prefix);
 
 }  // namespace klock

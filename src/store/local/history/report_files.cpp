@@ -27,12 +27,12 @@ bool is_report_file(const Fd& file, off_t /*size*/) {
   return fstat(file.get(), &info) == 0 && info.st_nlink <= 1;
 }
 
-StateFile file_of_report(const std::string& chosen, const ReportName& name) {
+StateFile file_of_report(const StateDirectory& directory, const ReportName& name) {
   std::string stem = lock_file_name(name.batch.key);
   stem.resize(stem.rfind('.'));
   if (stem.size() > k_longest_report_stem)
     stem = stem.substr(0, k_longest_report_stem) + '~' + sha256_hex(name.batch.key).substr(0, 32);
-  return {chosen, (stem + '~' + name.place).append(k_report_suffix).c_str(), "report", is_report_file};
+  return {directory, (stem + '~' + name.place).append(k_report_suffix).c_str(), "report", is_report_file};
 }
 
 // nullopt: the file is no report.
@@ -77,7 +77,7 @@ Result<std::vector<StoredReport>> ReportFiles::read_reports(const std::vector<Re
                                                             Interrupt) {
   std::vector<StoredReport> reports;
   for (const ReportName& name : names) {
-    const Fd file(open(file_of_report(chosen_, name).path().c_str(),
+    const Fd file(open(file_of_report(directory_, name).path().c_str(),
                        O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK));
     if (file) lock_state_file(file, LOCK_SH);
     reports.push_back({read_all(file.get(), k_largest_report), wall_ms()});
@@ -86,14 +86,14 @@ Result<std::vector<StoredReport>> ReportFiles::read_reports(const std::vector<Re
 }
 
 Status ReportFiles::write_report(const ReportName& name, const TextAt& text_at, Instant, Interrupt) {
-  const StateFile place = file_of_report(chosen_, name);
+  const StateFile place = file_of_report(directory_, name);
   KLOCK_TRY(file, lock_for_writing(place));
   return rewrite_report(place, file, text_at(wall_ms()));
 }
 
 Result<bool> ReportFiles::replace_report(const ReportName& name, const std::string& before,
                                          const std::string& after, Instant deadline, Interrupt) {
-  const StateFile place = file_of_report(chosen_, name);
+  const StateFile place = file_of_report(directory_, name);
   KLOCK_TRY(file, lock_for_writing(place));
   struct stat info {};
   const bool is_removed = fstat(file.get(), &info) == 0 && info.st_nlink == 0;
@@ -108,7 +108,7 @@ Result<bool> ReportFiles::replace_report(const ReportName& name, const std::stri
 Status ReportFiles::remove_reports(const std::vector<ReportName>& names, Instant) {
   Status outcome;
   for (const ReportName& name : names)
-    if (const std::string path = file_of_report(chosen_, name).path();
+    if (const std::string path = file_of_report(directory_, name).path();
         unlink(path.c_str()) != 0 && errno != ENOENT)
       outcome = path_failure("cannot remove the report", path, errno);
   return outcome;

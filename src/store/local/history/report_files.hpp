@@ -3,6 +3,7 @@
 #pragma once
 
 #include "jobs/batch_report.hpp"
+#include "store/local/directory/state_directory.hpp"
 
 namespace klock {
 
@@ -11,8 +12,8 @@ namespace klock {
 // that have outlived report_life(). No call waits for more than 200 ms for a file's lock.
 class ReportFiles final : public ReportStore {
  public:
-  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
-  explicit ReportFiles(std::string chosen) : chosen_(std::move(chosen)) {}
+  // Touches no file.
+  explicit ReportFiles(StateDirectory directory) : directory_(std::move(directory)) {}
 
   Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant,
                                                  Interrupt) override;
@@ -22,7 +23,7 @@ class ReportFiles final : public ReportStore {
   Status remove_reports(const std::vector<ReportName>& names, Instant) override;
 
  private:
-  const std::string chosen_;
+  const StateDirectory directory_;
 };
 
 }  // namespace klock

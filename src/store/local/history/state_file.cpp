@@ -2,7 +2,6 @@
 #include "store/local/history/state_file.hpp"
 
 #include "store/local/directory/lock_directory.hpp"
-#include "store/local/directory/state_directory.hpp"
 #include "util/files/umask.hpp"
 #include "util/interrupt.hpp"
 #include "util/text/shell_word.hpp"
@@ -26,9 +25,9 @@ bool has_room_in(const struct statvfs& facts) {
 
 }  // namespace
 
-StateFile::StateFile(const std::string& chosen, const char* name, const char* subject, IsOurs is_ours)
-    : is_private_(chosen.empty()),
-      directory_(is_private_ ? state_directory() : chosen),
+StateFile::StateFile(const StateDirectory& directory, const char* name, const char* subject, IsOurs is_ours)
+    : is_private_(!directory.is_chosen),
+      directory_(directory.path),
       path_(directory_.empty() ? "" : directory_ + "/" + name),
       subject_(subject),
       is_ours_(is_ours) {}
@@ -62,10 +61,7 @@ Fd StateFile::make(int flags) const {
 }
 
 Result<StateFile::Opened> StateFile::open(int flags) const {
-  if (path_.empty())
-    return failure(ErrorKind::system,
-                   std::string("there is no place for the ") + subject_ + ": HOME is not set",
-                   "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
+  if (path_.empty()) return no_state_directory();
   // Try without O_CREAT first, as O_CREAT is refused on another user's file in a sticky directory. Repeat,
   // because others may create or remove the file between our two calls.
   for (int tries = 3;; --tries) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "lease/diagnosis.hpp"
+#include "store/local/directory/state_directory.hpp"
 #include "util/fd.hpp"
 #include "util/result.hpp"
 
@@ -20,9 +21,8 @@ class StateFile {
   // Whether a file that is not empty has klock's content.
   using IsOurs = bool (*)(const Fd& file, off_t size);
 
-  // `chosen` is the lock directory that the user chose, or empty for the default. `subject` names the file in
-  // messages, such as "log". Touches no file.
-  StateFile(const std::string& chosen, const char* name, const char* subject, IsOurs is_ours);
+  // `subject` names the file in messages, such as "log". Touches no file.
+  StateFile(const StateDirectory& directory, const char* name, const char* subject, IsOurs is_ours);
 
   const std::string& path() const { return path_; }  // empty: there is no directory for the file
 

@@ -220,8 +220,8 @@ bool is_statistics(const Fd& file, off_t size) {
 
 }  // namespace
 
-StatisticsFile::StatisticsFile(const std::string& chosen)
-    : file_(chosen, "statistics", "statistics", is_statistics) {}
+StatisticsFile::StatisticsFile(const StateDirectory& directory)
+    : file_(directory, "statistics", "statistics", is_statistics) {}
 
 Status StatisticsFile::add(const std::string& name, const Event& event) const {
   const std::string group(first_bytes(name, k_longest_name));

@@ -20,8 +20,8 @@ namespace klock {
 //   from 8192   k_most_groups slots
 class StatisticsFile {
  public:
-  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
-  explicit StatisticsFile(const std::string& chosen);
+  // Touches no file.
+  explicit StatisticsFile(const StateDirectory& directory);
 
   // Errors: refused, also for a file that is not klock's; system.
   Status add(const std::string& group, const Event& event) const;

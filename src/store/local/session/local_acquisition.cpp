@@ -69,7 +69,7 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
-  if (!local_->claim.changes_mode) pause_ = local_->markers.pause_of(local_->claim.lock.key);
+  if (!local_->claim.changes_mode) pause_ = local_->markers.binding_pause(local_->claim.lock, local_->prefix);
   if (pause_ && place_.ticket) return Busy{.pause = pause_};
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
   if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);

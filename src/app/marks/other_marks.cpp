@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: MIT
+#include "app/marks/other_marks.hpp"
+
+#include "app/marks/typed_spelling.hpp"
+#include "app/users/user_contexts.hpp"
+#include "holder/identity.hpp"
+#include "util/environment.hpp"
+#include "util/text/shell_word.hpp"
+
+#include <unistd.h>
+
+namespace klock {
+
+std::vector<OtherMarks> read_other_marks(const Context& context, const std::string& subject,
+                                         const std::vector<MarkerName>& markers) {
+  HostStore* const host = context.store->facets().host;
+  if (host == nullptr || markers.empty()) return {};
+  const bool is_by_hand =
+      geteuid() == 0 && (variable_if_set("SUDO_USER") != nullptr || isatty(STDERR_FILENO) != 0);
+  std::vector<OtherMarks> marks = host->other_marks(markers, is_by_hand);
+  tell_of_missing(context, subject, false);
+  return marks;
+}
+
+Error marked_elsewhere(const std::string& work, const OtherMarks& place) {
+  const std::string rest = ", clear the mark there, or choose another name";
+  if (place.uid != geteuid())
+    return {ErrorKind::refused,
+            work + " is marked as done by the user " + user_name(place.uid) + ", in " + place.directory,
+            "run the line as that user" + rest};
+  const std::string above = place.directory.substr(0, place.directory.rfind('/'));
+  return {
+      ErrorKind::refused, work + " is marked as done in your other state directory, " + place.directory,
+      "run the line there" + (place.uid == 0 ? "" : " (XDG_STATE_HOME=" + shell_word(above) + ')') + rest};
+}
+
+Status check_other_marks(const Context& context, const Claim& claim) {
+  const auto marks = read_other_marks(context, claim.lock.as_typed(), marker_names(claim.lock, *claim.once));
+  if (marks.empty()) return {};
+  return Unexpected(marked_elsewhere(claim.once->typed, marks.front()));
+}
+
+}  // namespace klock

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// The facet of the default store that reaches beyond its own state directory: to the user's other ones, and
+// for root to those of all users. See klock-users(7).
+#pragma once
+
+#include "lease/lock_store.hpp"
+
+#include <sys/types.h>
+
+namespace klock {
+
+// Shows the jobs, pauses, markers and reports of all directories of one user, and the locks of the host. Of
+// the requests that write, it has only those that forget a job, dismiss its failures, or drain a call.
+struct UserStore {
+  uid_t uid;
+  std::unique_ptr<LockStore> store;  // must not outlive the HostStore
+};
+
+struct OtherMarks {
+  uid_t uid;
+  std::string directory;
+  BriefMarkers markers;  // one for each name that was asked for
+};
+
+// A state directory that an answer has left out.
+struct MissingDirectory {
+  uid_t uid;
+  std::string path;
+  std::string what;  // continues the words "the state directory PATH"
+  bool is_gone;      // false: it is there, but cannot be read or does not answer
+  std::string announcement;
+  std::vector<std::string> expected;  // its jobs with an expectation
+};
+
+// A request waits about two seconds at most for other directories, and leaves out those that fail. What they
+// have is untrusted.
+class HostStore {
+ public:
+  using JobFilter = std::function<bool(const std::string& name)>;
+
+  virtual ~HostStore() = default;
+
+  // Creates and announces our state directory. Errors: refused, if another user has taken the place for that.
+  virtual Status check_account() = 0;
+  // Likewise, and checks that we may write to the directory. Errors: refused.
+  virtual Status check_place() = 0;
+  // False: our directory stands alone, and the requests below find nothing.
+  virtual bool has_view() const = 0;
+
+  // A store for `user`, or else for each user, who has a wanted job in another directory than ours. Only root
+  // gets those of other users.
+  virtual std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) = 0;
+  // The other directories that have any of `markers`: our user's, and with `of_all_users` all.
+  virtual std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) = 0;
+
+  // The directories that requests have left out since the last call, but each only once.
+  virtual std::vector<MissingDirectory> take_missing() = 0;
+};
+
+}  // namespace klock

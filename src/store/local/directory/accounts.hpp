@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: MIT
+// /var/lib/klock.all, in which each account of the host has an entry, and announces its state directories.
+// This is a stored format:
+//
+//   UID/                    belongs to that user; mode 0700, or 0711 for root
+//     DIGEST                a symbolic link to a state directory; DIGEST is that of the path as klock finds
+//     it DIGEST.expected/JOB   a link for each job with --expect in there; its text is "PREFIX<tab>NAME"
+//     DIGEST.forgotten      a link, once `jobs --forget` has named a job of the missing directory
+//     klock/                the private state directory
+//     once/                 the account's pauses, as markers; all users may read root's, and obey them
+//
+// The digests are those of fnv_pair_hex(), of the path and of the link's text. PREFIX and NAME are encoded by
+// job_field(). Any user can create any name in the directory, so nothing counts before its owner is checked.
+#pragma once
+
+#include "util/fd.hpp"
+#include "util/result.hpp"
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+inline constexpr char k_accounts_directory[] = "/var/lib/klock.all";
+inline constexpr char k_make_accounts[] = "as root: install -d -m 1777 /var/lib/klock.all";
+inline constexpr char k_open_accounts[] = "in a service, add ReadWritePaths=-/var/lib/klock.all";
+
+// Whether the directory exists, belongs to root, and has its mode.
+bool has_accounts();
+std::string account_directory(uid_t uid);
+// Errors: refused, if somebody else has created this user's entry.
+Status check_own_account();
+// Returns false unless the entry is ours afterwards.
+bool make_own_account();
+
+// For root: creates the directory, and clears away the entries that users have created for others. Takes one
+// system call if the directory has not changed since `checked`, and otherwise a second at most. Returns the
+// date for the next call, if it has checked all entries.
+std::optional<time_t> maintain_accounts(std::optional<time_t> checked);
+
+// The path of the link by which this user announces the state directory `path`.
+std::string announcement_of(const std::string& path);
+// nullopt: there is no such link. Takes one system call.
+std::optional<time_t> date_of_announcement(const std::string& path);
+
+struct Announcement {
+  uid_t uid = 0;
+  gid_t gid = 0;          // of the account's entry
+  std::string path;       // untrusted
+  std::string name = {};  // DIGEST; empty if `path` is not announced
+};
+
+struct Announcements {
+  std::vector<Announcement> listed;  // by user; two links may have the same path
+  std::vector<uid_t> cut;            // the users who have more than we read
+};
+// Those of one user, or of all. Opens no state directory.
+Announcements read_announcements(std::optional<uid_t> user);
+
+// The jobs with an expectation are noted here, so that they are known when their directory is missing. `job`
+// is the text of a link. These functions are best effort, and the first takes one system call as a rule.
+void note_expected_job(const std::string& state_directory, const std::string& job, bool is_expected);
+std::vector<std::string> expected_jobs(const Announcement& directory);
+bool forget_expected_job(const Announcement& directory, const std::string& job, bool is_missing);
+bool is_forgotten(const Announcement& directory);
+
+}  // namespace klock

@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/host/host_directories.hpp"
+
+#include "jobs/job_record.hpp"
+#include "store/local/directory/access.hpp"
+#include "store/local/directory/file_system.hpp"
+#include "store/local/history/markers.hpp"
+#include "store/local/host/user_store.hpp"
+#include "util/files/same_inode.hpp"
+#include "util/text/digest.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <climits>
+
+namespace klock {
+namespace {
+
+// Root's pauses have the mode of markers in a shared directory, so that every user can read them.
+Markers pauses_of_account() {
+  const std::string account = account_directory(geteuid());
+  return Markers(geteuid() == 0 ? StateDirectory(account + "/once") : StateDirectory::of_one_user(account));
+}
+
+}  // namespace
+
+bool HostDirectories::has_view() const {
+  return !is_temporary_directory(state_.path) && has_accounts();
+}
+
+// The link has the resolved path, as a service with DynamicUser= reaches its directory through a link that
+// only root could follow outside of the service.
+void HostDirectories::announce() {
+  if (std::exchange(has_tried_, true) || is_temporary_directory(state_.path)) return;
+  const auto checked = geteuid() == 0 ? maintain_accounts(state_.announced) : std::nullopt;
+  std::array<char, PATH_MAX> resolved;
+  struct stat info {};
+  if (!is_announced_ && !state_.path.empty() && make_own_account() && make_private_directories(state_.path) &&
+      stat(state_.path.c_str(), &info) == 0 && info.st_uid == geteuid() &&
+      realpath(state_.path.c_str(), resolved.data()) != nullptr && !is_temporary_directory(resolved.data())) {
+    is_announced_ = symlink(resolved.data(), announcement_of(state_.path).c_str()) == 0 || errno == EEXIST;
+    // A pause reaches the account first, and then the announced directories. So it cannot miss this one.
+    if (is_announced_) Markers(state_).copy_from(pauses_of_account());
+  }
+  if (checked && is_announced_)
+    utimensat(AT_FDCWD, announcement_of(state_.path).c_str(), times_ahead(*checked).data(),
+              AT_SYMLINK_NOFOLLOW);
+}
+
+Status HostDirectories::check_account() {
+  announce();
+  return is_announced_ || is_temporary_directory(state_.path) ? Status() : check_own_account();
+}
+
+Status HostDirectories::check_place() {
+  KLOCK_CHECK(check_account());
+  return check_state_directory(state_.path);
+}
+
+std::string HostDirectories::text_of_job(const std::string& name) const {
+  return job_field(prefix_) + '\t' + job_field(name);
+}
+
+void HostDirectories::note_expectation(const std::string& name, bool is_expected) const {
+  if (is_announced_) note_expected_job(state_.path, text_of_job(name), is_expected);
+}
+
+std::vector<std::string> HostDirectories::expected_names(const Announcement& directory) const {
+  std::vector<std::string> names;
+  const std::string start = text_of_job({});
+  for (const std::string& job : expected_jobs(directory))
+    if (job.starts_with(start)) names.push_back(job_text(job.substr(start.size())));
+  return names;
+}
+
+void HostDirectories::note_missing(const Announcement& directory, const Error& error) {
+  if (!missing_.emplace(std::pair(directory.uid, directory.name), error).second) return;
+  std::vector<std::string> expected = expected_names(directory);
+  const bool is_gone = error.kind == ErrorKind::no_file;
+  if (is_gone && expected.empty() && is_forgotten(directory)) return;
+  news_.push_back({directory.uid, directory.path, error.what, is_gone,
+                   account_directory(directory.uid) + '/' + directory.name, std::move(expected)});
+}
+
+std::vector<VisitResult> HostDirectories::noted(std::span<const Announcement> directories,
+                                                std::vector<VisitResult> results) {
+  for (std::size_t i = 0; i < results.size(); ++i)
+    if (!results[i]) note_missing(directories[i], results[i].error());
+  return results;
+}
+
+// A directory that has failed once is not asked again, unless it was only gone.
+std::vector<Announcement> HostDirectories::directories_of(std::optional<uid_t> user) {
+  if (!has_view()) return {};
+  Announcements found = read_announcements(geteuid() == 0 ? user : geteuid());
+  for (const uid_t uid : found.cut)
+    note_missing({uid, 0, account_directory(uid)}, {ErrorKind::system, "has too many entries"});
+  std::erase_if(found.listed, [this](const Announcement& directory) {
+    const auto known = missing_.find({directory.uid, directory.name});
+    return known != missing_.end() && known->second.kind != ErrorKind::no_file;
+  });
+  return std::move(found.listed);
+}
+
+std::vector<Announcement> HostDirectories::other_directories_of(std::optional<uid_t> user) {
+  std::vector<Announcement> directories = directories_of(user);
+  std::erase_if(directories, [name = fnv_pair_hex(state_.path)](const Announcement& directory) {
+    return directory.uid == geteuid() && directory.name == name;
+  });
+  return directories;
+}
+
+std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) {
+  // After an upgrade, a look at the jobs is enough to announce their directory.
+  const bool has_directory = access(state_.path.c_str(), F_OK) == 0;
+  if (has_directory) announce();
+  const std::vector<Announcement> others = other_directories_of(user);
+  const std::vector<VisitResult> found =
+      read_each(others, [&](const StateDirectory& directory) -> VisitResult {
+        KLOCK_TRY(jobs, read_bounded_jobs(directory, prefix_, {}));
+        return std::vector<std::string>(
+            std::ranges::any_of(jobs.records, [&](auto& job) { return is_wanted(job.first); }));
+      });
+  // systemd hands the directory of a service with DynamicUser= on to the service's next user.
+  std::set<std::string> answered;
+  for (std::size_t i = 0; i < others.size(); ++i)
+    if (found[i]) answered.insert(others[i].path);
+  std::map<uid_t, UserDirectories> wanted;
+  for (std::size_t i = 0; i < others.size(); ++i) {
+    if (found[i]) {
+      if (!found[i]->empty()) wanted[others[i].uid].present.push_back(others[i]);
+    } else if (found[i].error().kind != ErrorKind::no_file || !answered.contains(others[i].path)) {
+      note_missing(others[i], found[i].error());
+      if (std::ranges::any_of(expected_names(others[i]), is_wanted))
+        wanted[others[i].uid].missing.push_back(others[i]);
+    }
+  }
+  if (has_directory && wanted.contains(geteuid()))
+    wanted[geteuid()].present.push_back({geteuid(), getegid(), state_.path, fnv_pair_hex(state_.path)});
+  std::vector<UserStore> stores;
+  for (auto& [uid, directories] : wanted)
+    stores.push_back({uid, open_user_store(*this, std::move(directories))});
+  return stores;
+}
+
+std::vector<OtherMarks> HostDirectories::other_marks(const std::vector<MarkerName>& markers,
+                                                     bool of_all_users) {
+  const auto directories = other_directories_of(of_all_users ? std::nullopt : std::optional(geteuid()));
+  struct stat own {};
+  if (!directories.empty()) stat(state_.path.c_str(), &own);
+  const auto results = noted(directories, read_each(directories, [&](const StateDirectory& directory) {
+                               // Our own directory may be announced under another path too.
+                               return is_same_inode(own, directory.path) ? std::vector<std::string>()
+                                                                         : pack_markers(directory, markers);
+                             }));
+  std::vector<OtherMarks> marks;
+  for (std::size_t i = 0; i < results.size(); ++i)
+    if (results[i] && !results[i]->empty())
+      marks.push_back({directories[i].uid, directories[i].path, unpack_markers(*results[i], markers.size())});
+  return marks;
+}
+
+Status HostDirectories::spread_pause(const LockName& lock, const ProcessInfo& who, Duration time) {
+  if (!has_view()) return {};
+  const Once pause{k_pause_key, time};
+  if (geteuid() == 0) {
+    KLOCK_CHECK(check_own_account());
+    make_directory(account_directory(0) + "/once", 0711);
+  }
+  // A user's sandbox may be unable to write there, and then has only the directories that it can reach.
+  const Status stored =
+      is_announced_ || geteuid() == 0 ? pauses_of_account().put(lock.key, pause, who) : Status();
+  if (geteuid() == 0) KLOCK_CHECK(stored);
+  const std::vector<Announcement> others = other_directories_of(geteuid());
+  noted(others, visit_each(others, [&](const StateDirectory& directory) -> VisitResult {
+          KLOCK_CHECK(Markers(directory).put(lock.key, pause, who));
+          return std::vector<std::string>();
+        }));
+  return {};
+}
+
+Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
+  if (!has_view() || !check_own_account()) return false;
+  KLOCK_TRY(was_paused, pauses_of_account().clear(lock.key, k_pause_key));
+  const std::vector<Announcement> others = other_directories_of(geteuid());
+  const auto results = noted(others, visit_each(others, [&](const StateDirectory& directory) -> VisitResult {
+                               KLOCK_TRY(cleared, Markers(directory).clear(lock.key, k_pause_key));
+                               return std::vector<std::string>(cleared);
+                             }));
+  return was_paused || std::ranges::any_of(results, [](auto& result) { return result && !result->empty(); });
+}
+
+Finding HostDirectories::examine() const {
+  const bool is_temporary = is_temporary_directory(state_.path);
+  Status place = is_temporary ? Status() : check_own_account();
+  if (place) place = check_state_directory(state_.path);
+  if (!place)
+    return {Severity::danger, "state", place.error().what + "; --once, each and pause are refused",
+            place.error().hint};
+  const std::string hidden = state_.path + "; klock cannot announce it, as ";
+  if (is_temporary) return {Severity::ok, "state", hidden + "it is temporary"};
+  if (!has_accounts())
+    return {Severity::ok, "state",
+            hidden + k_accounts_directory + " is missing, or has the wrong owner or mode", k_make_accounts};
+  if (!is_announced_ && is_read_only(k_accounts_directory))
+    return {Severity::ok, "state", hidden + k_accounts_directory + " is read-only here", k_open_accounts};
+  return {Severity::ok, "state", state_.path};
+}
+
+}  // namespace klock

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: MIT
+// The default store's view of the state directories of this host: its own, the user's others, and for root
+// those of all users.
+#pragma once
+
+#include "jobs/host_store.hpp"
+#include "store/local/host/visit.hpp"
+
+#include <atomic>
+#include <map>
+#include <set>
+
+namespace klock {
+
+// For the thread that uses the store, except note_expectation().
+class HostDirectories final : public HostStore {
+ public:
+  // `locks` is the store of `state`, and must outlive this object. Touches no file.
+  HostDirectories(LockStore& locks, StateDirectory state, std::string prefix)
+      : locks_(locks), state_(std::move(state)), prefix_(std::move(prefix)) {}
+
+  Status check_account() override;
+  Status check_place() override;
+  bool has_view() const override;
+  std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
+  std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) override;
+  std::vector<MissingDirectory> take_missing() override { return std::exchange(news_, {}); }
+
+  // Call it before writing to the state directory. Creates and announces that directory, and lets root
+  // maintain the accounts. Best effort.
+  void announce();
+  // Keeps the note that the job `name` has an expectation (accounts.hpp) up to date.
+  void note_expectation(const std::string& name, bool is_expected) const;
+
+  // These two are for the places of a pause beside our own state directory: the user's other directories, and
+  // the account's entry. Errors: refused, system.
+  Status spread_pause(const LockName& lock, const ProcessInfo& who, Duration time);
+  Result<bool> end_spread_pause(const LockName& lock);
+
+  Finding examine() const;  // for the doctor
+
+  // The rest is for the stores of user_stores().
+  LockStore& locks() const { return locks_; }
+  const std::string& prefix() const { return prefix_; }
+  std::string text_of_job(const std::string& name) const;  // see note_expected_job()
+  // Returns `results` after it has noted their errors for take_missing().
+  std::vector<VisitResult> noted(std::span<const Announcement> directories, std::vector<VisitResult> results);
+
+ private:
+  std::vector<Announcement> directories_of(std::optional<uid_t> user);
+  std::vector<Announcement> other_directories_of(std::optional<uid_t> user);
+  std::vector<std::string> expected_names(const Announcement& directory) const;
+  void note_missing(const Announcement& directory, const Error& error);
+
+  LockStore& locks_;
+  const StateDirectory state_;
+  const std::string prefix_;
+  std::atomic<bool> is_announced_ = state_.announced.has_value();
+  bool has_tried_ = false;
+  std::map<std::pair<uid_t, std::string>, Error> missing_;  // by the user and the announcement
+  std::vector<MissingDirectory> news_;
+};
+
+}  // namespace klock

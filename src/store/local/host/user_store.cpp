@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/host/user_store.hpp"
+
+#include "jobs/batch_status.hpp"
+#include "lease/stored_json.hpp"
+#include "store/local/history/job_file.hpp"
+#include "store/local/history/markers.hpp"
+#include "store/local/history/report_files.hpp"
+#include "util/text/number.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr off_t k_largest_visited_job_file = off_t{16} << 20;
+constexpr std::size_t k_most_visited_jobs = 5 * k_most_jobs;
+constexpr std::size_t k_longest_visited_name = 1024;
+
+using Texts = std::vector<std::string>;
+
+std::string marker_as_text(const Marker& marker) {
+  JsonWriter json;
+  json.add_person(marker.who);
+  json.add("message", marker.who.message);
+  json.add("since_ms", marker.since_wall_ms);
+  json.add("until_ms", marker.until_wall_ms);
+  return json.text();
+}
+
+Marker marker_in_text(const std::string& key, const std::string& text) {
+  const StoredJson json(text);
+  const std::int64_t until_ms = json.number("until_ms");
+  return {key, json.person(), json.number("since_ms"),
+          until_ms == 0 ? std::nullopt : std::optional(Milliseconds(until_ms - wall_ms())), until_ms};
+}
+
+// The locks are those of the host's own store. A read leaves out the directories that fail.
+class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, ReportStore {
+ public:
+  UserDirectoriesStore(HostDirectories& host, UserDirectories directories)
+      : LockStore(host.locks().capabilities()), host_(host), directories_(std::move(directories)) {}
+
+  std::string describe() const override { return host_.locks().describe(); }
+  std::unique_ptr<Acquisition> acquire(Claim claim) override { return host_.locks().acquire(claim); }
+  std::unique_ptr<Hold> attach(Claim claim) override { return host_.locks().attach(claim); }
+  Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
+    KLOCK_TRY(states, inspect_each({lock}, deadline, interrupt));
+    return std::move(states.front());
+  }
+  Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                              Interrupt interrupt) override;
+  Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
+                                      Interrupt interrupt) override {
+    return host_.locks().list(pattern, deadline, interrupt);
+  }
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest&, std::span<const Holder>) override {
+    return {not_offered()};
+  }
+  Facets facets() override { return {.markers = this, .jobs = this, .reports = this}; }
+
+  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
+    BriefMarkers all(markers.size());
+    for (const Texts& texts : read([&](auto& directory) { return pack_markers(directory, markers); })) {
+      BriefMarkers some = unpack_markers(texts, markers.size());
+      for (std::size_t i = 0; i < all.size(); ++i)
+        if (some[i] && (!all[i] || all[i]->since_wall_ms < some[i]->since_wall_ms))
+          all[i] = std::move(some[i]);
+    }
+    return all;
+  }
+  Status add_marker(const Claim& claim, const std::string& note, Instant, Interrupt) override {
+    return write([&](auto& directory) {
+      return Markers(directory).put(claim.lock.key, *claim.once, claim.who, note);
+    });
+  }
+  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
+    return change([&](auto& directory) { return Markers(directory).clear(lock.key, key); });
+  }
+
+  Result<StoredJobs> read_jobs(const std::string& name, Instant, Interrupt) override;
+  Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
+    return write([&](auto& directory) { return JobFile(directory, host_.prefix()).append(name, lines); });
+  }
+  Result<bool> forget_job(const std::string& name, Instant) override {
+    KLOCK_TRY(was_there,
+              change([&](auto& directory) { return JobFile(directory, host_.prefix()).forget(name); }));
+    for (const auto* some : {&directories_.present, &directories_.missing})
+      for (const Announcement& directory : *some)
+        was_there |= forget_expected_job(directory, host_.text_of_job(name), some == &directories_.missing);
+    return was_there;
+  }
+
+  Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant,
+                                                 Interrupt) override;
+  Status remove_reports(const std::vector<ReportName>& names, Instant) override {
+    return write([&](auto& directory) { return ReportFiles(directory).remove_reports(names, k_never); });
+  }
+
+  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
+    return not_offered();
+  }
+  Status extend_markers(const std::vector<MarkerName>&, Duration, Instant, Interrupt) override {
+    return not_offered();
+  }
+  Status clear_markers(const std::vector<MarkerName>&, Instant) override { return not_offered(); }
+  Status pause(const LockName&, const ProcessInfo&, Duration, Instant) override { return not_offered(); }
+  Result<bool> resume(const LockName&, Instant) override { return not_offered(); }
+  Status write_report(const ReportName&, const TextAt&, Instant, Interrupt) override { return not_offered(); }
+  Result<bool> replace_report(const ReportName&, const std::string&, const std::string&, Instant,
+                              Interrupt) override {
+    return not_offered();
+  }
+
+ private:
+  static Unexpected<Error> not_offered() {
+    return failure(ErrorKind::internal, "this request is only for the user's own store");
+  }
+
+  // A directory that fails is not read again.
+  std::vector<Texts> read(const Visitor& visitor) {
+    std::vector<Announcement> asked = std::exchange(directories_.present, {});
+    std::vector<VisitResult> results = host_.noted(asked, read_each(asked, visitor));
+    std::vector<Texts> all;
+    for (std::size_t i = 0; i < asked.size(); ++i) {
+      (results[i] ? directories_.present : directories_.missing).push_back(std::move(asked[i]));
+      if (results[i]) all.push_back(*std::move(results[i]));
+    }
+    return all;
+  }
+
+  // Returns whether `step` has returned true for any directory.
+  Result<bool> change(const std::function<Result<bool>(const StateDirectory&)>& step) {
+    const auto results = visit_each(directories_.present, [&](auto& directory) -> VisitResult {
+      KLOCK_TRY(is_changed, step(directory));
+      return Texts(is_changed);
+    });
+    for (std::size_t i = 0; i < results.size(); ++i)
+      if (!results[i])
+        return failure(ErrorKind::system,
+                       "the state directory " + directories_.present[i].path + ' ' + results[i].error().what);
+    return std::ranges::any_of(results, [](const VisitResult& result) { return !result->empty(); });
+  }
+
+  Status write(const std::function<Status(const StateDirectory&)>& step) {
+    const auto changed = change([&](auto& directory) -> Result<bool> {
+      KLOCK_CHECK(step(directory));
+      return true;
+    });
+    return changed ? Status() : Unexpected(changed.error());
+  }
+
+  HostDirectories& host_;
+  UserDirectories directories_;
+};
+
+Result<std::vector<LockState>> UserDirectoriesStore::inspect_each(const std::vector<LockName>& locks,
+                                                                  Instant deadline, Interrupt interrupt) {
+  const std::vector<Texts> pauses = read([&](const StateDirectory& directory) {
+    const Markers markers(directory);
+    Texts texts;
+    for (const LockName& lock : locks) {
+      const std::optional<Pause> pause = markers.pause_of(lock.key);
+      texts.push_back(pause ? marker_as_text(*pause) : "");
+    }
+    return texts;
+  });
+  KLOCK_TRY(states, host_.locks().inspect_each(locks, deadline, interrupt));
+  for (std::size_t i = 0; i < locks.size(); ++i) {
+    states[i].pause = pause_of_root(locks[i], host_.prefix());
+    for (const Texts& texts : pauses)
+      if (!texts.at(i).empty()) states[i].pause = marker_in_text(k_pause_key, texts[i]);
+  }
+  return states;
+}
+
+Result<StoredJobs> UserDirectoriesStore::read_jobs(const std::string& name, Instant, Interrupt) {
+  const std::vector<Texts> all = read([&](const StateDirectory& directory) -> VisitResult {
+    KLOCK_TRY(jobs, read_bounded_jobs(directory, host_.prefix(), name));
+    Texts texts;
+    for (auto& [job, record] : jobs.records) texts.insert(texts.end(), {job, std::move(record)});
+    return texts;
+  });
+  std::map<std::string, Texts> parts;
+  for (const Texts& texts : all)
+    for (std::size_t i = 0; i + 1 < texts.size(); i += 2) parts[texts[i]].push_back(texts[i + 1]);
+  StoredJobs jobs{wall_ms()};
+  for (const auto& [job, records] : parts) jobs.records[job] = merge_job_parts(records);
+  return jobs;
+}
+
+Result<std::vector<StoredReport>> UserDirectoriesStore::read_reports(const std::vector<ReportName>& names,
+                                                                     Instant, Interrupt) {
+  const std::vector<Texts> all = read([&](const StateDirectory& directory) -> VisitResult {
+    KLOCK_TRY(reports, ReportFiles(directory).read_reports(names, k_never, {}));
+    Texts texts;
+    for (StoredReport& report : reports) texts.push_back(std::move(report.text));
+    return texts;
+  });
+  std::vector<StoredReport> reports(names.size(), {{}, wall_ms()});
+  for (const Texts& texts : all)
+    for (std::size_t i = 0; i < names.size(); ++i)
+      reports[i].text = merge_reports(names[i], reports[i].text, texts.at(i));
+  return reports;
+}
+
+}  // namespace
+
+std::unique_ptr<LockStore> open_user_store(HostDirectories& host, UserDirectories directories) {
+  return std::make_unique<UserDirectoriesStore>(host, std::move(directories));
+}
+
+Result<StoredJobs> read_bounded_jobs(const StateDirectory& directory, const std::string& prefix,
+                                     const std::string& name) {
+  const JobFile file(directory, prefix);
+  if (file.size() > k_largest_visited_job_file)
+    return failure(ErrorKind::system, "its job records are too large");
+  KLOCK_TRY(jobs, file.read(name));
+  if (jobs.records.size() > k_most_visited_jobs) jobs = tidied(std::move(jobs));
+  if (jobs.records.size() > k_most_visited_jobs) return failure(ErrorKind::system, "it has too many jobs");
+  // Root may store these names when it pauses the jobs.
+  std::erase_if(jobs.records, [](const auto& job) { return job.first.size() > k_longest_visited_name; });
+  return jobs;
+}
+
+VisitResult pack_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers) {
+  KLOCK_TRY(found, Markers(directory).read(markers));
+  Texts texts;
+  for (std::size_t i = 0; i < found.size(); ++i)
+    if (found[i])
+      texts.insert(texts.end(), {std::to_string(i), std::to_string(found[i]->since_wall_ms), found[i]->note});
+  return texts;
+}
+
+BriefMarkers unpack_markers(const Texts& texts, std::size_t count) {
+  BriefMarkers markers(count);
+  for (std::size_t i = 0; i + 2 < texts.size(); i += 3)
+    markers.at(leading_number<std::size_t>(texts[i])) = {leading_number<std::int64_t>(texts[i + 1]),
+                                                         texts[i + 2]};
+  return markers;
+}
+
+}  // namespace klock

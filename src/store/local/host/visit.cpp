@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/host/visit.hpp"
+
+#include "util/files/descriptors.hpp"
+#include "util/system_calls.hpp"
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
+
+#include <fcntl.h>
+#include <grp.h>
+#include <signal.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_time_to_answer = std::chrono::seconds(2);
+constexpr Duration k_time_for_one_reader = std::chrono::milliseconds(250);
+constexpr std::size_t k_most_answer_bytes = std::size_t{16} << 20;
+constexpr std::size_t k_most_visitors = 128;
+
+using Directories = std::span<const Announcement>;
+
+// The real and the saved user stay root. So the user can neither stop this process nor trace it.
+bool act_as(uid_t uid, gid_t gid) {
+  if (getuid() != 0) return true;
+  return seteuid(0) == 0 &&
+         (uid == 0 || (setgroups(0, nullptr) == 0 && setegid(gid) == 0 && seteuid(uid) == 0));
+}
+
+// The user's permissions come first, as root may have none on NFS. Root's are for a directory such as
+// /var/lib/private, and never follow a link.
+Fd open_component(const Announcement& directory, const Fd& parent, const std::string& name) {
+  constexpr int k_flags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+  Fd next(openat(parent.get(), name.c_str(), k_flags));
+  if (next || errno != EACCES || getuid() != 0 || !act_as(0, 0)) return next;
+  next.reset(openat(parent.get(), name.c_str(), k_flags | O_NOFOLLOW));
+  const int code = errno;
+  if (!act_as(directory.uid, directory.gid)) _exit(1);
+  errno = code;
+  return next;
+}
+
+Status enter_directory(const Announcement& directory) {
+  if (!act_as(directory.uid, directory.gid)) return system_failure("cannot be read as its user", errno);
+  Fd place(open("/", O_PATH | O_DIRECTORY | O_CLOEXEC));
+  for (const std::string& name : split_at(directory.path, '/'))
+    if (place && !name.empty()) place = open_component(directory, place, name);
+  if (!place && (errno == ENOENT || errno == ENOTDIR)) return failure(ErrorKind::no_file, "is gone");
+  if (!place && errno == EACCES) return failure(ErrorKind::no_file, "is out of reach");
+  struct stat info {};
+  if (!place || fstat(place.get(), &info) != 0) return system_failure("cannot be opened", errno);
+  if (info.st_uid != directory.uid) return failure(ErrorKind::no_file, "belongs to another user");
+  if (fchdir(place.get()) != 0) return system_failure("cannot be opened", errno);
+  return {};
+}
+
+std::string with_length(const std::string& text) {
+  return std::to_string(text.size()) + ':' + text;
+}
+
+// The inverse of a series of with_length(). Leaves out a last text that is cut.
+std::vector<std::string> texts_with_lengths(std::string_view bytes) {
+  std::vector<std::string> texts;
+  for (std::size_t colon = 0; (colon = bytes.find(':')) != bytes.npos;) {
+    const auto size = leading_number<std::size_t>(bytes);
+    bytes.remove_prefix(colon + 1);
+    if (size > bytes.size()) break;
+    texts.emplace_back(bytes.substr(0, size));
+    bytes.remove_prefix(size);
+  }
+  return texts;
+}
+
+// An answer begins with a letter: R for a result, and G or F for the two kinds of error.
+std::string answer_for(const Announcement& directory, const Visitor& visitor) {
+  if (const Status entered = enter_directory(directory); !entered)
+    return (entered.error().kind == ErrorKind::no_file ? 'G' : 'F') + entered.error().what;
+  const VisitResult result = visitor(StateDirectory::of_one_user("."));
+  if (!result) return "Fcannot be used: " + result.error().what;
+  std::string answer = "R";
+  for (const std::string& text : *result) answer += with_length(text);
+  return answer;
+}
+
+VisitResult result_in_answer(const std::string& answer) {
+  if (answer.starts_with('R')) return texts_with_lengths(std::string_view(answer).substr(1));
+  return failure(answer.starts_with('G') ? ErrorKind::no_file : ErrorKind::system, answer.substr(1));
+}
+
+// A process that visits some directories in turn.
+struct VisitingChild {
+  pid_t pid = -1;
+  Fd pipe = {};            // is closed when no more bytes are expected
+  std::string bytes = {};  // of its answers
+  std::string fault = "does not answer within two seconds";
+  bool has_ended = false;
+};
+
+VisitingChild start_visits(Directories directories, const Visitor& visitor) {
+  std::array<int, 2> ends{-1, -1};
+  const bool has_pipe = pipe2(ends.data(), O_CLOEXEC) == 0;
+  Fd ours(ends[0]);
+  const Fd theirs = above_stdio(Fd(ends[1]));
+  const pid_t pid = has_pipe ? fork() : -1;
+  if (pid < 0) return {.fault = system_failure("cannot be read by a new process", errno).error.what};
+  if (pid > 0) return {pid, std::move(ours)};
+  // A child that hangs must keep neither our locks nor our caller's pipes.
+  close_all_but({theirs.get()});
+  for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
+  for (const Announcement& directory : directories) {
+    const std::string answer = with_length(answer_for(directory, visitor));
+    if (write(theirs.get(), answer.data(), answer.size()) != std::ssize(answer)) break;
+  }
+  _exit(0);
+}
+
+// Reads until all children have ended or `time` is over, and then kills the rest. `room` is in bytes.
+void collect_answers(std::vector<VisitingChild>& children, Duration time, std::size_t& room) {
+  std::array<char, 65536> block;
+  for (const Instant limit = BootClock::now() + time;;) {
+    std::vector<pollfd> pipes;
+    for (const VisitingChild& child : children) pipes.push_back({child.pipe.get(), POLLIN, 0});
+    if (std::ranges::all_of(pipes, [](const pollfd& pipe) { return pipe.fd < 0; })) break;
+    if (poll_or_exit(pipes, poll_timeout(limit)) == 0 && BootClock::now() >= limit) break;
+    for (std::size_t i = 0; i < pipes.size(); ++i) {
+      if (pipes[i].revents == 0) continue;
+      VisitingChild& child = children[i];
+      const auto got =
+          static_cast<std::size_t>(std::max<ssize_t>(read(pipes[i].fd, block.data(), block.size()), 0));
+      child.has_ended = got == 0;
+      if (child.has_ended || got > room) {
+        child.fault = child.has_ended ? "cannot be read: the process for that has died" : "has too much data";
+        child.pipe.reset();
+      } else {
+        child.bytes.append(block.data(), got);
+        room -= got;
+      }
+    }
+  }
+  for (const VisitingChild& child : children) {
+    if (child.pid < 0) continue;
+    if (!child.has_ended) kill(child.pid, SIGKILL);
+    waitpid(child.pid, nullptr, child.has_ended ? 0 : WNOHANG);
+  }
+}
+
+}  // namespace
+
+std::vector<VisitResult> visit_each(Directories directories, const Visitor& visitor) {
+  std::vector<VisitResult> results;
+  for (std::size_t room = k_most_answer_bytes; results.size() < directories.size();) {
+    std::vector<VisitingChild> children;
+    for (std::size_t i = results.size(); i < directories.size() && children.size() < k_most_visitors; ++i)
+      children.push_back(start_visits(directories.subspan(i, 1), visitor));
+    collect_answers(children, k_time_to_answer, room);
+    for (const VisitingChild& child : children) {
+      const std::vector<std::string> answers = texts_with_lengths(child.bytes);
+      results.push_back(answers.empty() ? failure(ErrorKind::system, child.fault)
+                                        : result_in_answer(answers.front()));
+    }
+  }
+  return results;
+}
+
+// One process reads as many as it can. Each of the rest gets its own, so that their waits overlap.
+std::vector<VisitResult> read_each(Directories directories, const Visitor& visitor) {
+  std::vector<VisitResult> results;
+  if (directories.size() > 1) {
+    std::vector<VisitingChild> reader;
+    reader.push_back(start_visits(directories, visitor));
+    std::size_t room = k_most_answer_bytes;
+    collect_answers(reader, k_time_for_one_reader, room);
+    for (const std::string& answer : texts_with_lengths(reader.front().bytes))
+      results.push_back(result_in_answer(answer));
+  }
+  std::ranges::move(visit_each(directories.subspan(results.size()), visitor), std::back_inserter(results));
+  return results;
+}
+
+}  // namespace klock

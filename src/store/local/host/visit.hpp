@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+// Works in state directories that may be another user's, or may never answer.
+#pragma once
+
+#include "store/local/directory/accounts.hpp"
+#include "store/local/directory/state_directory.hpp"
+
+#include <functional>
+#include <span>
+
+namespace klock {
+
+// What a visit has found. Errors: no_file if the directory is gone or out of reach; system otherwise. Their
+// text continues the words "the state directory PATH".
+using VisitResult = Result<std::vector<std::string>>;
+// Runs in a child process that has the permissions of the directory's user, so only its result comes back.
+using Visitor = std::function<VisitResult(const StateDirectory&)>;
+
+// Returns one result for each of `directories`. Each gets two seconds, and all results together 16 MiB. The
+// work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
+// Precondition: the directories are ours, or we are root.
+std::vector<VisitResult> visit_each(std::span<const Announcement> directories, const Visitor& visitor);
+
+// Like visit_each(), but much faster for many directories. It may repeat a visit, so `visitor` must only
+// read.
+std::vector<VisitResult> read_each(std::span<const Announcement> directories, const Visitor& visitor);
+
+}  // namespace klock

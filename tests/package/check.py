@@ -88,6 +88,9 @@ def store_directories(root):
 def check_local_store(root):
     """The directories that the package makes are those that klock makes."""
     made = store_directories(root)
+    assert directory_of(root, "/var/lib/klock.all") == "41777 0 0"
+    assert root.run("env", "HOME=/usr", "klock", "run", "--once", "k", "web", "echo", "hi", user="worker") == "hi\n"
+    assert "worker" in root.run("klock", "jobs", "web")
     root.run("systemd-tmpfiles", "--clean")
     assert root.run("klock", "run", "job", "--", "echo", "hi") == "hi\n"
     remove_store(root)

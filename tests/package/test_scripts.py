@@ -214,7 +214,8 @@ def test_the_installed_units_need_only_what_is_installed(system, options, prefix
     system.env["DESTDIR"] = f"{system.top}/root"
     system.run("cmake", "--install", "build/release", *options)
     installed = system.top / f"root{prefix}"
-    assert "d /run/lock/klock.all " in (installed / "lib/tmpfiles.d/klock.conf").read_text()
+    for directory in "/run/lock/klock.all", "/var/lib/klock.all":
+        assert f"d {directory} " in (installed / "lib/tmpfiles.d/klock.conf").read_text()
     for name in "report", "hardened":
         unit = (installed / f"share/doc/klock/examples/klock-{name}.service").read_text()
         assert f"\nExecStart={prefix}/bin/klock run " in unit and "KLOCK_CONFIG" not in unit

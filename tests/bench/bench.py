@@ -22,6 +22,7 @@ import job_records  # noqa: E402
 import keepers  # noqa: E402
 import latency  # noqa: E402
 import long_lists  # noqa: E402
+import many_users  # noqa: E402
 import ratios  # noqa: E402
 import readers  # noqa: E402
 import readme  # noqa: E402
@@ -40,7 +41,7 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
             "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
             "each": each_items.each, "calls": several_calls.several_calls, "marks": expired_marks.expired_marks,
-            "lists": long_lists.long_lists}
+            "lists": long_lists.long_lists, "users": many_users.many_users}
 
 
 def parse():

@@ -225,8 +225,8 @@ state is paused, late (see run --expect), running, failed, ok or new. RECENT has
 the last results, the newest on the right: + is a success, and x a failure. The
 RESULT of a running batch says how many of its items are done.
 
-In the default store, root sees the jobs of all users. With --check and --forget,
-a name means root's own job or that of --user, but a pattern covers all users.
+In the default store, root sees the jobs of all users. With --check, a pattern
+covers all users, but a name means root's own job or that of --user.
 
 Exit status:
   0         done, also when there is nothing to show

@@ -116,7 +116,7 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
   // After an upgrade, a look at the jobs is enough to announce their directory.
   const bool has_directory = access(state_.path.c_str(), F_OK) == 0;
   if (has_directory) announce();
-  const std::vector<Announcement> others = other_directories_of(user);
+  const std::vector<Announcement> others = has_directory ? other_directories_of(user) : directories_of(user);
   const std::vector<VisitResult> found =
       read_each(others, [&](const StateDirectory& directory) -> VisitResult {
         KLOCK_TRY(jobs, read_bounded_jobs(directory, prefix_, {}));
@@ -168,11 +168,11 @@ Status HostDirectories::spread_pause(const LockName& lock, const ProcessInfo& wh
   if (geteuid() == 0) {
     KLOCK_CHECK(check_own_account());
     make_directory(account_directory(0) + "/once", 0711);
+    KLOCK_CHECK(pauses_of_account().put(lock.key, pause, who));
+  } else if (is_announced_) {
+    // A sandbox may be unable to write there, and then pauses only the directories that it can reach.
+    static_cast<void>(pauses_of_account().put(lock.key, pause, who));
   }
-  // A user's sandbox may be unable to write there, and then has only the directories that it can reach.
-  const Status stored =
-      is_announced_ || geteuid() == 0 ? pauses_of_account().put(lock.key, pause, who) : Status();
-  if (geteuid() == 0) KLOCK_CHECK(stored);
   const std::vector<Announcement> others = other_directories_of(geteuid());
   noted(others, visit_each(others, [&](const StateDirectory& directory) -> VisitResult {
           KLOCK_CHECK(Markers(directory).put(lock.key, pause, who));

@@ -16,7 +16,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstring>
+#include <map>
 
 namespace klock {
 namespace {
@@ -97,6 +97,7 @@ VisitResult result_in_answer(const std::string& answer) {
 
 // A process that visits some directories in turn.
 struct VisitingChild {
+  uid_t uid;  // of its first directory
   pid_t pid = -1;
   Fd pipe = {};            // is closed when no more bytes are expected
   std::string bytes = {};  // of its answers
@@ -105,13 +106,15 @@ struct VisitingChild {
 };
 
 VisitingChild start_visits(Directories directories, const Visitor& visitor) {
+  const uid_t uid = directories.front().uid;
   std::array<int, 2> ends{-1, -1};
   const bool has_pipe = pipe2(ends.data(), O_CLOEXEC) == 0;
   Fd ours(ends[0]);
   const Fd theirs = above_stdio(Fd(ends[1]));
   const pid_t pid = has_pipe ? fork() : -1;
-  if (pid < 0) return {.fault = system_failure("cannot be read by a new process", errno).error.what};
-  if (pid > 0) return {pid, std::move(ours)};
+  if (pid < 0)
+    return {.uid = uid, .fault = system_failure("cannot be read by a new process", errno).error.what};
+  if (pid > 0) return {uid, pid, std::move(ours)};
   // A child that hangs must keep neither our locks nor our caller's pipes.
   close_all_but({theirs.get()});
   for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
@@ -122,8 +125,10 @@ VisitingChild start_visits(Directories directories, const Visitor& visitor) {
   _exit(0);
 }
 
-// Reads until all children have ended or `time` is over, and then kills the rest. `room` is in bytes.
-void collect_answers(std::vector<VisitingChild>& children, Duration time, std::size_t& room) {
+// Reads until all children have ended or `time` is over, and then kills the rest. `sizes` counts the bytes of
+// each user, so that one user cannot crowd out the others.
+void collect_answers(std::vector<VisitingChild>& children, Duration time,
+                     std::map<uid_t, std::size_t>& sizes) {
   std::array<char, 65536> block;
   for (const Instant limit = BootClock::now() + time;;) {
     std::vector<pollfd> pipes;
@@ -136,12 +141,11 @@ void collect_answers(std::vector<VisitingChild>& children, Duration time, std::s
       const auto got =
           static_cast<std::size_t>(std::max<ssize_t>(read(pipes[i].fd, block.data(), block.size()), 0));
       child.has_ended = got == 0;
-      if (child.has_ended || got > room) {
+      if (child.has_ended || (sizes[child.uid] += got) > k_most_answer_bytes) {
         child.fault = child.has_ended ? "cannot be read: the process for that has died" : "has too much data";
         child.pipe.reset();
       } else {
         child.bytes.append(block.data(), got);
-        room -= got;
       }
     }
   }
@@ -156,11 +160,11 @@ void collect_answers(std::vector<VisitingChild>& children, Duration time, std::s
 
 std::vector<VisitResult> visit_each(Directories directories, const Visitor& visitor) {
   std::vector<VisitResult> results;
-  for (std::size_t room = k_most_answer_bytes; results.size() < directories.size();) {
+  for (std::map<uid_t, std::size_t> sizes; results.size() < directories.size();) {
     std::vector<VisitingChild> children;
     for (std::size_t i = results.size(); i < directories.size() && children.size() < k_most_visitors; ++i)
       children.push_back(start_visits(directories.subspan(i, 1), visitor));
-    collect_answers(children, k_time_to_answer, room);
+    collect_answers(children, k_time_to_answer, sizes);
     for (const VisitingChild& child : children) {
       const std::vector<std::string> answers = texts_with_lengths(child.bytes);
       results.push_back(answers.empty() ? failure(ErrorKind::system, child.fault)
@@ -176,8 +180,8 @@ std::vector<VisitResult> read_each(Directories directories, const Visitor& visit
   if (directories.size() > 1) {
     std::vector<VisitingChild> reader;
     reader.push_back(start_visits(directories, visitor));
-    std::size_t room = k_most_answer_bytes;
-    collect_answers(reader, k_time_for_one_reader, room);
+    std::map<uid_t, std::size_t> sizes;
+    collect_answers(reader, k_time_for_one_reader, sizes);
     for (const std::string& answer : texts_with_lengths(reader.front().bytes))
       results.push_back(result_in_answer(answer));
   }

@@ -16,8 +16,8 @@ using VisitResult = Result<std::vector<std::string>>;
 // Runs in a child process that has the permissions of the directory's user, so only its result comes back.
 using Visitor = std::function<VisitResult(const StateDirectory&)>;
 
-// Returns one result for each of `directories`. Each gets two seconds, and all results together 16 MiB. The
-// work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
+// Returns one result for each of `directories`. Each gets two seconds, and the results of one user 16 MiB.
+// The work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
 // Precondition: the directories are ours, or we are root.
 std::vector<VisitResult> visit_each(std::span<const Announcement> directories, const Visitor& visitor);
 

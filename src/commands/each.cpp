@@ -109,6 +109,7 @@ Status call_steps(Run& run, Batch& batch) {
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state->has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
   end_call(run, work, batch, reporter, present_report());
+  if (!state->has_result()) record_refusal(run);
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
   store_owed_marks(run, batch, work.is_signalled);

@@ -2,6 +2,7 @@
 // `klock once`: shows or clears the marker that a successful `klock run --once` has left.
 #include "app/context.hpp"
 #include "app/locking/make_claim.hpp"
+#include "app/marks/other_marks.hpp"
 #include "app/marks/typed_spelling.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
@@ -11,6 +12,13 @@
 
 namespace klock {
 namespace {
+
+// For work without a mark of ours. Returns the status for that.
+int tell_of_other_mark(const Context& context, const LockName& lock, const Once& work) {
+  if (const Status alone = check_other_marks(context, lock, work); !alone)
+    context.tell(lock.as_typed(), alone.error().what, alone.error().hint.text);
+  return k_exit_no;
+}
 
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
   allow_stale_reads(context, request.name);
@@ -22,7 +30,7 @@ Result<int> show(const OnceRequest& request, const Context& context, const LockN
                                     : "not completed (" + terminal_safe(context.store->describe()) + ")";
     KLOCK_CHECK(write_stdout(escape_text(request.once) + ": " + what + "\n"));
   }
-  return marker ? k_exit_ok : k_exit_no;
+  return marker ? k_exit_ok : tell_of_other_mark(context, lock, work);
 }
 
 Result<int> act(const OnceRequest& request, const Context& context) {
@@ -31,7 +39,7 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
   KLOCK_TRY(cleared, clear_marker(*context.store, lock, work, context.deadline()));
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
-  return cleared ? k_exit_ok : k_exit_no;
+  return cleared ? k_exit_ok : tell_of_other_mark(context, lock, work);
 }
 
 }  // namespace

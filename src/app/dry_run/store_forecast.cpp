@@ -71,7 +71,8 @@ Result<Forecast> ask_for_forecast(const Context& context, const Plan& plan, DryR
   KLOCK_CHECK(check_planned_access(context, plan));
   KLOCK_TRY(mark, read_mark(context, plan.claims.front()));
   if (report.once) report.completed = mark.has_value();
-  if (report.once && !mark) KLOCK_CHECK(check_other_marks(context, plan.claims.front()));
+  if (report.once && !mark)
+    KLOCK_CHECK(check_other_marks(context, plan.claims.front().lock, *plan.claims.front().once));
   if (is_hidden) return Forecast{Forecast::Action::unknown, states.error().what};
   if (has_file) keep_only_other_hosts(states->front());
   return forecast_claims(context, plan, *states, mark);

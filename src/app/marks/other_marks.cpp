@@ -4,6 +4,7 @@
 #include "app/marks/typed_spelling.hpp"
 #include "app/users/user_contexts.hpp"
 #include "holder/identity.hpp"
+#include "util/account.hpp"
 #include "util/environment.hpp"
 #include "util/text/shell_word.hpp"
 
@@ -24,20 +25,21 @@ std::vector<OtherMarks> read_other_marks(const Context& context, const std::stri
 
 Error marked_elsewhere(const std::string& work, const OtherMarks& place) {
   const std::string rest = ", clear the mark there, or choose another name";
-  if (place.uid != geteuid())
+  if (const std::string name = account_of(place.uid).name; place.uid != geteuid())
     return {ErrorKind::refused,
             work + " is marked as done by the user " + user_name(place.uid) + ", in " + place.directory,
-            "run the line as that user" + rest};
+            "run the line as that user (sudo -u " +
+                shell_word(name.empty() ? '#' + std::to_string(place.uid) : name) + ')' + rest};
   const std::string above = place.directory.substr(0, place.directory.rfind('/'));
   return {
       ErrorKind::refused, work + " is marked as done in your other state directory, " + place.directory,
       "run the line there" + (place.uid == 0 ? "" : " (XDG_STATE_HOME=" + shell_word(above) + ')') + rest};
 }
 
-Status check_other_marks(const Context& context, const Claim& claim) {
-  const auto marks = read_other_marks(context, claim.lock.as_typed(), marker_names(claim.lock, *claim.once));
+Status check_other_marks(const Context& context, const LockName& lock, const Once& once) {
+  const auto marks = read_other_marks(context, lock.as_typed(), marker_names(lock, once));
   if (marks.empty()) return {};
-  return Unexpected(marked_elsewhere(claim.once->typed, marks.front()));
+  return Unexpected(marked_elsewhere(once.typed, marks.front()));
 }
 
 }  // namespace klock

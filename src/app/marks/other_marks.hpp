@@ -17,7 +17,7 @@ std::vector<OtherMarks> read_other_marks(const Context& context, const std::stri
 // The refusal of `work`, which `place` has marked.
 Error marked_elsewhere(const std::string& work, const OtherMarks& place);
 
-// For the claim of a run with --once. Errors: refused, from marked_elsewhere().
-Status check_other_marks(const Context& context, const Claim& claim);
+// For the work of --once. Errors: refused, from marked_elsewhere().
+Status check_other_marks(const Context& context, const LockName& lock, const Once& once);
 
 }  // namespace klock

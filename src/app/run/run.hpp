@@ -147,7 +147,8 @@ Duration time_to_record_work(Run& run, const Work& work);
 void record_failed_start(const Run& run);                // once the outcome says why the command cannot start
 void record_joined_start(Run& run, const Lease& lease);  // `lease` is that of NAME
 void record_no_work(const Run& run);                     // when acquire_locks() has not got all locks
-void record_in_guard(const Run& run, bool started);      // after the release by the guard
-void record_work(Run& run, const Work& work);            // once the outcome is decided
+void record_refusal(const Run& run);  // once the work has turned out to be marked in another directory
+void record_in_guard(const Run& run, bool started);  // after the release by the guard
+void record_work(Run& run, const Work& work);        // once the outcome is decided
 
 }  // namespace klock

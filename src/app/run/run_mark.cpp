@@ -52,14 +52,15 @@ void watch_disks(Run& run) {
 Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
   KLOCK_TRY(markers, run.context().store->markers());
+  const Claim& claim = run.plan.claims.front();
   const Status prepared = markers->prepare_markers();
-  if (const Status ready = prepared ? check_other_marks(run.context(), run.plan.claims.front()) : prepared;
+  if (const Status ready = prepared ? check_other_marks(run.context(), claim.lock, *claim.once) : prepared;
       !ready) {
     run.command.reset();
     run.locks->give_up(ready.error().what);
     run.outcome.failed(ready.error(), run.context().fail(run.request.name, ready.error()));
     // Work that is done elsewhere has not failed.
-    if (!prepared) record_failed_start(run);
+    (prepared ? record_refusal : record_failed_start)(run);
     return false;
   }
   watch_disks(run);

@@ -5,6 +5,8 @@
 #include "app/run/start_hint.hpp"
 #include "flock/file_name.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 namespace klock {
@@ -104,6 +106,17 @@ void record_no_work(const Run& run) {
   if (run.has_joined_start)
     JobWriter(run.context())
         .append(run.plan.claims.front().job->name, end_line(run, EventKind::released, RunResult::none, {}));
+}
+
+// Root's attempt at another user's line must not leave a job of root, which would soon be late.
+void record_refusal(const Run& run) {
+  if (geteuid() != 0) return;
+  const Context& context = run.context();
+  const std::string& name = run.plan.claims.front().job->name;
+  const auto record = JobWriter(context).read(name);
+  if (record && record->ended.empty() && record->open.empty() && !record->last_success_ms &&
+      record->paused_until_ms <= wall_ms())
+    static_cast<void>(context.store->facets().jobs->forget_job(name, context.deadline()));
 }
 
 // The guard was forked before the run knew that it joins a hold, so only the record can tell.

@@ -171,6 +171,20 @@ def test_root_by_hand_does_not_repeat_a_users_work_but_roots_cron_job_runs(root,
     assert does(admin, *ONCE).out == ""
 
 
+def test_a_refused_attempt_leaves_no_job_of_root(root, ann):
+    admin = with_env(root, SUDO_USER="admin")
+    for user, status in (ann, 0), (admin, 77):
+        does(user, "run", "--expect", "1h", *ONCE[1:], status=status)
+        assert each.run(user, "ab", "--expect", "1h", "true", name="batch").status == status
+    does(admin, "run", "--once", "k", "own", "false", status=1)
+    does(ann, "run", "--once", "k", "own", "true")
+    does(admin, "run", "--once", "k", "own", "true", status=77)
+    assert rows(root) == {("nobody", "batch"): "ok", ("nobody", "n"): "ok", ("nobody", "own"): "ok", (None, "own"): "failed"}
+    assert "0 of 2" not in root.run("status", "batch").out
+    for verb in "show", "clear":
+        assert "(sudo -u nobody)" in does(admin, "once", verb, "n", "today", status=1).err
+
+
 def test_a_mark_counts_for_no_other_user(host, root, ann):
     assert [does(with_env(user, SUDO_USER="admin"), *ONCE).out for user in (root, ann, host.daemon)] == ["ran\n"] * 3
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Every account has a state directory, announces it, and sees all its own."""
 import json
+import pathlib
 import shutil
 import stat
 
@@ -12,6 +13,7 @@ from support.records import story
 from support.runner import NOBODY, let_go
 from support.users import shell
 
+MANUAL = pathlib.Path(__file__).parents[3] / "man/klock-users.7.md"
 WEB = 7301
 ELSEWHERE = "/var/lib/work/xdg"
 ONCE = "run", "--once", "today", "n", "echo", "ran"
@@ -71,7 +73,7 @@ def test_an_unmounted_home_gives_a_refusal_and_no_new_directory(shared):
     shell(shared.root, "mount -t tmpfs -o mode=755 none /var/lib/www")
     refused = does(web, *ONCE, status=77)
     assert refused.out == "" and "/var/lib/www/.local/state/klock" in refused.err
-    assert finding(web)["severity"] == "danger"
+    assert finding(web)["severity"] == "danger" and "is gone" in does(web, "jobs").err
     assert does(web, "run", "other", "echo", "ran").out == "ran\n"
     shell(shared.root, "umount /var/lib/www")
     assert does(web, *ONCE).out == "" and announced(shared, WEB) == ["/var/lib/www/.local/state/klock"]
@@ -170,6 +172,14 @@ def test_items_that_another_own_directory_has_marked_are_left_and_the_others_run
     call = each.run(login, "abcd", "-E", "0", "echo")
     assert (call.status, call.out) == (77, "b\nd\n")
     assert "2 items are left: 'a' is marked" in call.err and state_of(NOBODY) in call.err and call.err.count("\n") == 1
+
+
+def test_the_manuals_steps_unite_a_batch_that_two_directories_have_shared(cron, login):
+    assert [each.run(user, items, "true", name="import").status for user, items in ((login, "ab"), (cron, "abcd"))] == [0, 77]
+    steps = MANUAL.read_text().partition("move the marks of one to the other:")[2].split("```")[1].removeprefix("sh")
+    shell(login, "printf '%s\\n' a b c d >files" + steps)
+    call = each.run(cron, "abcd", "echo", name="import")
+    assert (call.status, call.out) == (0, "")
 
 
 def test_an_item_that_the_other_directory_marks_during_the_call_is_not_done_twice(shared, cron, login):

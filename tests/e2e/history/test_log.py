@@ -484,7 +484,7 @@ def test_the_end_of_a_cooldown_by_force_is_told_too(store):
 
 
 def test_release_by_token_is_the_reason(store):
-    holder = store.hold("n", command='echo $KLOCK_TOKEN > token; exec sleep 1000')
+    holder = store.hold("n", command='echo $KLOCK_TOKEN > new; mv new token; exec sleep 1000')
     wait_until(lambda: os.path.exists(os.path.join(store.directory, "token")), what="the token")
     assert store.run("release", "--token-file", "token", "n", timeout=20).status == 0
     assert holder.wait() == 79

@@ -81,6 +81,12 @@ void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std:
     reporter.finish(last, {review, false}, time);
 }
 
+void settle_left_items(Run& run, const CallState& state) {
+  if (!state.has_result()) record_refusal(run);
+  if (run.outcome.report.exit_status == k_exit_busy)
+    run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
+}
+
 Status call_steps(Run& run, Batch& batch) {
   KLOCK_TRY(state, map_shared<CallState>());
   KLOCK_TRY(owed, map_shared<OwedMarks>());
@@ -109,9 +115,7 @@ Status call_steps(Run& run, Batch& batch) {
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state->has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
   end_call(run, work, batch, reporter, present_report());
-  if (!state->has_result()) record_refusal(run);
-  if (run.outcome.report.exit_status == k_exit_busy)
-    run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
+  settle_left_items(run, *state);
   store_owed_marks(run, batch, work.is_signalled);
   if (const std::string summary = state->summary(); !summary.empty() && speaks_to_terminal(run.context().say))
     run.context().say.tell(about(run.request.name, summary, {}, {}));

@@ -113,7 +113,8 @@ def test_a_later_run_touches_the_common_directory_twice(shared, who):
     user = getattr(shared, who)
 
     def calls():
-        return [line for line in shell(user, "strace -f klock run n true 2>&1").out.splitlines() if ACCOUNTS in line]
+        trace = shell(user, "ASAN_OPTIONS=detect_leaks=0 strace -f klock run n true 2>&1").out
+        return [line for line in trace.splitlines() if ACCOUNTS in line]
 
     wait_until(lambda: len(calls()) == 2, what="root has found the directory unchanged")
 

@@ -111,7 +111,7 @@ std::string table_of_jobs(const std::vector<JobStatus>& jobs, bool with_output) 
 }
 
 bool is_single_name(const std::string& pattern) {
-  return !pattern.empty() && pattern.find_first_of("*?[") == pattern.npos;
+  return !pattern.empty() && !has_wildcard(pattern);
 }
 
 // Which jobs a request is about.
@@ -207,15 +207,12 @@ Result<std::vector<JobStatus>> read_jobs_and_batches(const Context& context, con
 }
 
 Result<FoundJobs> find_jobs(const Context& context, const JobsRequest& request, const JobChoice& choice) {
-  const UserContexts users(context, choice.filter(false), choice.user_to_ask());
-  FoundJobs found;
-  for (const Context* user : users.all()) {
-    KLOCK_TRY(jobs, read_jobs_and_batches(*user, request, choice.filter(user->other_user.has_value())));
-    std::ranges::move(jobs, std::back_inserter(found.rows));
-  }
-  arrange_jobs(found.rows);
-  found.missing = tell_of_missing(context, "jobs", true);
-  return found;
+  const JobFilter own = choice.filter(false), of_others = choice.filter(true);
+  const auto read = [&](const Context& user) {
+    return read_jobs_and_batches(user, request, user.other_user ? of_others : own);
+  };
+  KLOCK_TRY(rows, collect_jobs(UserContexts(context, own, choice.user_to_ask()), read));
+  return FoundJobs{std::move(rows), tell_of_missing(context, "jobs", true)};
 }
 
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {

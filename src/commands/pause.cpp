@@ -83,9 +83,7 @@ class PauseChange {
     return std::move(state.pause);
   }
 
-  bool may_be_pattern(const std::string& argument) const {
-    return argument.find_first_of("*?[") != argument.npos && !request_.key;
-  }
+  bool may_be_pattern(const std::string& argument) const { return has_wildcard(argument) && !request_.key; }
 
   Result<Selection> select(const std::string& argument) const {
     // The ? of a URL is no wildcard.
@@ -107,14 +105,13 @@ class PauseChange {
     return selection;
   }
 
-  // See lock_to_pause() for the jobs of other users.
   Selection select_name(const std::string& argument, const NamedJob& own) const {
     Selection selection{argument, false, {{own}}};
+    if (request_.key) return selection;
     for (const Context& other : users_.others())
-      if (const auto job = job_named(other, argument, {}); job && job->has_run && !request_.key) {
+      if (const auto job = job_named(other, argument, {}); job && job->has_run) {
         selection.jobs.front().has_run = true;
-        selection.jobs.push_back(
-            {{{job->lock.name, context_.settings.prefix.value + job->lock.name}, true}, false, true});
+        selection.jobs.push_back({{lock_to_pause(context_, job->lock, true), true}, false, true});
       }
     return selection;
   }
@@ -137,7 +134,9 @@ class PauseChange {
       // An earlier pause gives the literal name a record.
       if (!has_star && named && job.lock.key == named->lock.key) continue;
       selection.is_pattern = true;
-      selection.jobs.push_back({{lock_to_pause(context_, job)}, true, !job.user.empty()});
+      const bool is_of_other_user = !job.user.empty();
+      selection.jobs.push_back(
+          {{lock_to_pause(context_, job.lock, is_of_other_user)}, true, is_of_other_user});
     }
     if (!selection.is_pattern) KLOCK_CHECK(named);
     selection.has_no_match = jobs && !selection.is_pattern;

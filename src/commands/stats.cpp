@@ -30,7 +30,7 @@ std::optional<Activities> read_activities(const Context& context, const std::str
 // A pattern with wildcards, or no pattern, also means the jobs that lack a group of their own.
 void warn_of_unchecked_jobs(const Context& context, const std::string& pattern, Duration period,
                             const std::optional<GroupStatistics>& other) {
-  if (!pattern.empty() && pattern.find_first_of("*?[") == std::string::npos) return;
+  if (!pattern.empty() && !has_wildcard(pattern)) return;
   if (other && Milliseconds(other->read_wall_ms -
                             std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period)
     context.tell(pattern, "the statistics are full, and jobs that count as (other) are not checked",

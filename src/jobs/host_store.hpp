@@ -3,6 +3,7 @@
 // for root to those of all users. See klock-users(7).
 #pragma once
 
+#include "jobs/job_record.hpp"
 #include "lease/lock_store.hpp"
 
 #include <sys/types.h>
@@ -36,8 +37,6 @@ struct MissingDirectory {
 // have is untrusted.
 class HostStore {
  public:
-  using JobFilter = std::function<bool(const std::string& name)>;
-
   virtual ~HostStore() = default;
 
   // Creates and announces our state directory. Errors: refused, if another user has taken the place for that.

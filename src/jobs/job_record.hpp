@@ -8,6 +8,7 @@
 
 #include "jobs/job_line.hpp"
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -25,6 +26,9 @@ struct StoredJobs {
   std::int64_t now_ms = 0;                          // by the store's clock
   std::map<std::string, std::string> records = {};  // by the job's name
 };
+
+// Chooses jobs by their stored names.
+using JobFilter = std::function<bool(const std::string& name)>;
 
 struct JobRun {
   std::string id;

@@ -119,6 +119,10 @@ bool matches(const std::string& name, const std::string& pattern) {
   return matches_pattern(normal_spelling(name), normal_spelling(pattern));
 }
 
+bool has_wildcard(std::string_view text) {
+  return text.find_first_of("*?[") != text.npos;
+}
+
 std::string literal_pattern(const std::string& name) {
   std::string pattern;
   for (const char letter : name) {

@@ -52,6 +52,9 @@ std::string_view hash_tag(std::string_view key);
 // given, and then both in their normal spelling.
 bool matches(const std::string& name, const std::string& pattern);
 
+// Whether `text` has a character that is special in such a pattern: *, ? or [.
+bool has_wildcard(std::string_view text);
+
 // The pattern that matches only `name`.
 std::string literal_pattern(const std::string& name);
 

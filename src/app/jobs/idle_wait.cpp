@@ -31,7 +31,8 @@ Status add_runs(const Context& context, const std::vector<LockName>& jobs, Activ
   for (const JobStatus& row : rows) {
     const std::string& name = row.lock.name;
     if (activity.held.contains(name) ||
-        std::ranges::count(jobs, lock_to_pause(context, row).key, &LockName::key) == 0)
+        std::ranges::count(jobs, lock_to_pause(context, row.lock, !row.user.empty()).key, &LockName::key) ==
+            0)
       continue;
     if (row.current) {
       KLOCK_TRY(state, context.store->inspect({name, row.current->key}, context.deadline(), {}));

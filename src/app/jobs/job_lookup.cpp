@@ -92,7 +92,7 @@ std::vector<JobStatus> rows_of_jobs(const Context& context, JobRecords records,
 // reading of the record still lacks its end. An end that comes after the release gets some time, if it would
 // be the last result.
 Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::string& only,
-                                          const std::function<bool(const std::string&)>& is_wanted) {
+                                          const JobFilter& is_wanted) {
   const KeptConnection connection(*context.store);
   KLOCK_TRY(stored, stored_jobs(context, only));
   std::int64_t now_ms = stored.now_ms;
@@ -119,29 +119,28 @@ Result<std::vector<JobStatus>> judge_jobs(const Context& context, const std::str
   return rows_of_jobs(context, std::move(records), states, dead, now_ms);
 }
 
-}  // namespace
-
-std::string shown_job_name(const std::string& name) {
-  return flock_path(name).value_or(name);
-}
-
-std::function<bool(const std::string&)> job_matcher(const std::string& pattern) {
+JobFilter job_matcher(const std::string& pattern) {
   return [pattern, of_files = file_pattern_for(pattern)](const std::string& name) {
     return matches(name, pattern) || matches(shown_job_name(name), pattern) ||
            (of_files && matches(name, *of_files));
   };
 }
 
-std::function<bool(const std::string&)> jobs_matcher(const std::vector<std::string>& patterns) {
-  std::vector<std::function<bool(const std::string&)>> matchers(patterns.size());
+}  // namespace
+
+std::string shown_job_name(const std::string& name) {
+  return flock_path(name).value_or(name);
+}
+
+JobFilter jobs_matcher(const std::vector<std::string>& patterns) {
+  std::vector<JobFilter> matchers(patterns.size());
   std::ranges::transform(patterns, matchers.begin(), job_matcher);
   return [matchers](const std::string& name) {
     return matchers.empty() || std::ranges::any_of(matchers, [&](const auto& fits) { return fits(name); });
   };
 }
 
-Result<std::vector<JobStatus>> read_jobs(const Context& context,
-                                         const std::function<bool(const std::string&)>& is_wanted) {
+Result<std::vector<JobStatus>> read_jobs(const Context& context, const JobFilter& is_wanted) {
   return judge_jobs(context, {}, is_wanted);
 }
 

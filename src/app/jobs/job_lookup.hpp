@@ -12,14 +12,11 @@ namespace klock {
 // The name of a job as people know it: for a job of `klock flock`, the path.
 std::string shown_job_name(const std::string& name);
 
-// Returns a test of whether the stored name of a job, or its path, matches `pattern`.
-std::function<bool(const std::string&)> job_matcher(const std::string& pattern);
-// The same for any of `patterns`. Without a pattern, all names match.
-std::function<bool(const std::string&)> jobs_matcher(const std::vector<std::string>& patterns);
+// Accepts the jobs whose stored name, or whose path, matches one of `patterns`; without a pattern, all jobs.
+JobFilter jobs_matcher(const std::vector<std::string>& patterns);
 
 // The jobs whose stored names are wanted, in no order.
-Result<std::vector<JobStatus>> read_jobs(const Context& context,
-                                         const std::function<bool(const std::string&)>& is_wanted);
+Result<std::vector<JobStatus>> read_jobs(const Context& context, const JobFilter& is_wanted);
 // The job that has the name of `lock`, which is free; see job_named() for `key`. nullopt if there is no
 // record, or if the store does not tell. JobStatus::current is set only for a run under another lock.
 std::optional<JobStatus> job_of_free_lock(const Context& context, const LockName& lock,

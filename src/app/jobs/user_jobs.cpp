@@ -19,7 +19,12 @@ JobFilter jobs_named(const Context& context, const std::vector<std::string>& typ
   return [names](const std::string& name) { return names.contains(name); };
 }
 
-void arrange_jobs(std::vector<JobStatus>& jobs) {
+Result<std::vector<JobStatus>> collect_jobs(const UserContexts& users, const JobReader& read) {
+  std::vector<JobStatus> jobs;
+  for (const Context* user : users.all()) {
+    KLOCK_TRY(some, read(*user));
+    std::ranges::move(some, std::back_inserter(jobs));
+  }
   std::set<std::string> of_others;
   for (const JobStatus& job : jobs)
     if (!job.user.empty()) of_others.insert(job.name);
@@ -29,22 +34,18 @@ void arrange_jobs(std::vector<JobStatus>& jobs) {
   std::ranges::sort(jobs, {}, [](const JobStatus& job) {
     return std::tuple(job.name.starts_with('/'), std::string_view(job.name), std::string_view(job.user));
   });
+  return jobs;
 }
 
 Result<std::vector<JobStatus>> read_jobs_of_users(const Context& context,
                                                   const std::vector<std::string>& patterns) {
-  const UserContexts users(context, jobs_matcher(patterns));
-  std::vector<JobStatus> all;
-  for (const Context* user : users.all()) {
-    KLOCK_TRY(jobs, read_jobs(*user, jobs_matcher(patterns)));
-    std::ranges::move(jobs, std::back_inserter(all));
-  }
-  arrange_jobs(all);
-  return all;
+  const JobFilter is_wanted = jobs_matcher(patterns);
+  return collect_jobs(UserContexts(context, is_wanted),
+                      [&](const Context& user) { return read_jobs(user, is_wanted); });
 }
 
-LockName lock_to_pause(const Context& context, const JobStatus& job) {
-  return job.user.empty() ? job.lock : LockName{job.lock.name, context.settings.prefix.value + job.lock.name};
+LockName lock_to_pause(const Context& context, const LockName& recorded, bool is_of_other_user) {
+  return is_of_other_user ? LockName{recorded.name, context.settings.prefix.value + recorded.name} : recorded;
 }
 
 }  // namespace klock

@@ -60,7 +60,10 @@ Result<bool> prepare_mark(Run& run) {
     run.locks->give_up(ready.error().what);
     run.outcome.failed(ready.error(), run.context().fail(run.request.name, ready.error()));
     // Work that is done elsewhere has not failed.
-    (prepared ? record_refusal : record_failed_start)(run);
+    if (prepared)
+      record_refusal(run);
+    else
+      record_failed_start(run);
     return false;
   }
   watch_disks(run);

@@ -7,8 +7,6 @@
 
 namespace klock {
 
-using JobFilter = HostStore::JobFilter;
-
 // A context for each user who has a wanted job; see UserStore for what their stores can do. With any other
 // store, there is only the caller's context.
 class UserContexts {

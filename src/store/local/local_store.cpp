@@ -179,13 +179,10 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
  private:
   Status append_lines(const std::string& name, const std::string& lines) const {
     auto written = jobs_.append(name, lines);
-    const std::vector<JobLine> parsed = parse_job_lines(lines);
-    for (const JobLine& line : parsed)
-      if (host_ && line.expect && line.kind != JobLine::Kind::end)
-        host_->note_expectation(name, line.expect != Milliseconds());
+    if (host_) host_->note_expectations(name, lines);
     const auto counts = [](const JobLine& line) { return line.has_result() || line.is_success(); };
     if (!written && written.error().kind == ErrorKind::no_room && tell_lost_result_ &&
-        std::ranges::any_of(parsed, counts))
+        std::ranges::any_of(parse_job_lines(lines), counts))
       tell_lost_result_(name, written.error());
     return written;
   }

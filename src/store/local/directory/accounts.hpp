@@ -3,17 +3,17 @@
 // This is a stored format:
 //
 //   UID/                    belongs to that user; mode 0700, or 0711 for root
-//     DIGEST                a symbolic link to a state directory; DIGEST is that of the path as klock finds
-//     it DIGEST.expected/JOB   a link for each job with --expect in there; its text is "PREFIX<tab>NAME"
+//     DIGEST                a symbolic link to the resolved path of a state directory
+//     DIGEST.expected/JOB   a link for each job with --expect in there; its text is "PREFIX<tab>NAME"
 //     DIGEST.forgotten      a link, once `jobs --forget` has named a job of the missing directory
 //     klock/                the private state directory
 //     once/                 the account's pauses, as markers; all users may read root's, and obey them
 //
-// The digests are those of fnv_pair_hex(), of the path and of the link's text. PREFIX and NAME are encoded by
-// job_field(). Any user can create any name in the directory, so nothing counts before its owner is checked.
+// DIGEST is fnv_pair_hex() of the path as its user finds it, and JOB that of the link's text. PREFIX and NAME
+// are encoded by job_field(). Any user can create any name in the directory, so nothing counts before its
+// owner is checked.
 #pragma once
 
-#include "util/fd.hpp"
 #include "util/result.hpp"
 
 #include <sys/types.h>
@@ -50,7 +50,7 @@ struct Announcement {
   uid_t uid = 0;
   gid_t gid = 0;          // of the account's entry
   std::string path;       // untrusted
-  std::string name = {};  // DIGEST; empty if `path` is not announced
+  std::string name = {};  // DIGEST
 };
 
 struct Announcements {

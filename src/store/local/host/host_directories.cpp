@@ -13,7 +13,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <climits>
+#include <set>
 
 namespace klock {
 namespace {
@@ -67,6 +69,12 @@ void HostDirectories::note_expectation(const std::string& name, bool is_expected
   if (is_announced_) note_expected_job(state_.path, text_of_job(name), is_expected);
 }
 
+void HostDirectories::note_expectations(const std::string& name, std::string_view lines) const {
+  if (!is_announced_) return;
+  for (const JobLine& line : parse_job_lines(lines))
+    if (line.expect && line.kind != JobLine::Kind::end) note_expectation(name, line.expect != Milliseconds());
+}
+
 std::vector<std::string> HostDirectories::expected_names(const Announcement& directory) const {
   std::vector<std::string> names;
   const std::string start = text_of_job({});
@@ -117,12 +125,11 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
   const bool has_directory = access(state_.path.c_str(), F_OK) == 0;
   if (has_directory) announce();
   const std::vector<Announcement> others = has_directory ? other_directories_of(user) : directories_of(user);
-  const std::vector<VisitResult> found =
-      read_each(others, [&](const StateDirectory& directory) -> VisitResult {
-        KLOCK_TRY(jobs, read_bounded_jobs(directory, prefix_, {}));
-        return std::vector<std::string>(
-            std::ranges::any_of(jobs.records, [&](auto& job) { return is_wanted(job.first); }));
-      });
+  const auto has_wanted_job = [&](const StateDirectory& directory) -> Result<bool> {
+    KLOCK_TRY(jobs, read_bounded_jobs(directory, prefix_, {}));
+    return std::ranges::any_of(jobs.records, [&](const auto& job) { return is_wanted(job.first); });
+  };
+  const std::vector<VisitResult> found = read_each(others, yes_or_no(has_wanted_job));
   // systemd hands the directory of a service with DynamicUser= on to the service's next user.
   std::set<std::string> answered;
   for (std::size_t i = 0; i < others.size(); ++i)
@@ -130,7 +137,7 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
   std::map<uid_t, UserDirectories> wanted;
   for (std::size_t i = 0; i < others.size(); ++i) {
     if (found[i]) {
-      if (!found[i]->empty()) wanted[others[i].uid].present.push_back(others[i]);
+      if (is_yes(found[i])) wanted[others[i].uid].present.push_back(others[i]);
     } else if (found[i].error().kind != ErrorKind::no_file || !answered.contains(others[i].path)) {
       note_missing(others[i], found[i].error());
       if (std::ranges::any_of(expected_names(others[i]), is_wanted))
@@ -185,11 +192,11 @@ Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
   if (!has_view() || !check_own_account()) return false;
   KLOCK_TRY(was_paused, pauses_of_account().clear(lock.key, k_pause_key));
   const std::vector<Announcement> others = other_directories_of(geteuid());
-  const auto results = noted(others, visit_each(others, [&](const StateDirectory& directory) -> VisitResult {
-                               KLOCK_TRY(cleared, Markers(directory).clear(lock.key, k_pause_key));
-                               return std::vector<std::string>(cleared);
-                             }));
-  return was_paused || std::ranges::any_of(results, [](auto& result) { return result && !result->empty(); });
+  const auto clear = [&](const StateDirectory& directory) {
+    return Markers(directory).clear(lock.key, k_pause_key);
+  };
+  const auto results = noted(others, visit_each(others, yes_or_no(clear)));
+  return was_paused || std::ranges::any_of(results, is_yes);
 }
 
 Finding HostDirectories::examine() const {

@@ -8,11 +8,10 @@
 
 #include <atomic>
 #include <map>
-#include <set>
 
 namespace klock {
 
-// For the thread that uses the store, except note_expectation().
+// For the thread that uses the store, except the two functions that note expectations.
 class HostDirectories final : public HostStore {
  public:
   // `locks` is the store of `state`, and must outlive this object. Touches no file.
@@ -31,6 +30,8 @@ class HostDirectories final : public HostStore {
   void announce();
   // Keeps the note that the job `name` has an expectation (accounts.hpp) up to date.
   void note_expectation(const std::string& name, bool is_expected) const;
+  void note_expectations(const std::string& name,
+                         std::string_view lines) const;  // by new lines of its record
 
   // These two are for the places of a pause beside our own state directory: the user's other directories, and
   // the account's entry. Errors: refused, system.

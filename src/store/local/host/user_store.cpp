@@ -19,19 +19,19 @@ constexpr std::size_t k_longest_visited_name = 1024;
 
 using Texts = std::vector<std::string>;
 
-std::string marker_as_text(const Marker& marker) {
+std::string pause_as_text(const Pause& pause) {
   JsonWriter json;
-  json.add_person(marker.who);
-  json.add("message", marker.who.message);
-  json.add("since_ms", marker.since_wall_ms);
-  json.add("until_ms", marker.until_wall_ms);
+  json.add_person(pause.who);
+  json.add("message", pause.who.message);
+  json.add("since_ms", pause.since_wall_ms);
+  json.add("until_ms", pause.until_wall_ms);
   return json.text();
 }
 
-Marker marker_in_text(const std::string& key, const std::string& text) {
+Pause pause_in_text(const std::string& text) {
   const StoredJson json(text);
   const std::int64_t until_ms = json.number("until_ms");
-  return {key, json.person(), json.number("since_ms"),
+  return {k_pause_key, json.person(), json.number("since_ms"),
           until_ms == 0 ? std::nullopt : std::optional(Milliseconds(until_ms - wall_ms())), until_ms};
 }
 
@@ -130,16 +130,13 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   }
 
   // Returns whether `step` has returned true for any directory.
-  Result<bool> change(const std::function<Result<bool>(const StateDirectory&)>& step) {
-    const auto results = visit_each(directories_.present, [&](auto& directory) -> VisitResult {
-      KLOCK_TRY(is_changed, step(directory));
-      return Texts(is_changed);
-    });
+  Result<bool> change(const YesOrNo& step) {
+    const auto results = visit_each(directories_.present, yes_or_no(step));
     for (std::size_t i = 0; i < results.size(); ++i)
       if (!results[i])
         return failure(ErrorKind::system,
                        "the state directory " + directories_.present[i].path + ' ' + results[i].error().what);
-    return std::ranges::any_of(results, [](const VisitResult& result) { return !result->empty(); });
+    return std::ranges::any_of(results, is_yes);
   }
 
   Status write(const std::function<Status(const StateDirectory&)>& step) {
@@ -161,7 +158,7 @@ Result<std::vector<LockState>> UserDirectoriesStore::inspect_each(const std::vec
     Texts texts;
     for (const LockName& lock : locks) {
       const std::optional<Pause> pause = markers.pause_of(lock.key);
-      texts.push_back(pause ? marker_as_text(*pause) : "");
+      texts.push_back(pause ? pause_as_text(*pause) : "");
     }
     return texts;
   });
@@ -169,7 +166,7 @@ Result<std::vector<LockState>> UserDirectoriesStore::inspect_each(const std::vec
   for (std::size_t i = 0; i < locks.size(); ++i) {
     states[i].pause = pause_of_root(locks[i], host_.prefix());
     for (const Texts& texts : pauses)
-      if (!texts.at(i).empty()) states[i].pause = marker_in_text(k_pause_key, texts[i]);
+      if (!texts.at(i).empty()) states[i].pause = pause_in_text(texts[i]);
   }
   return states;
 }

@@ -158,6 +158,17 @@ void collect_answers(std::vector<VisitingChild>& children, Duration time,
 
 }  // namespace
 
+Visitor yes_or_no(YesOrNo step) {
+  return [step = std::move(step)](const StateDirectory& directory) -> VisitResult {
+    KLOCK_TRY(answer, step(directory));
+    return std::vector<std::string>(answer ? 1 : 0);
+  };
+}
+
+bool is_yes(const VisitResult& result) {
+  return result && !result->empty();
+}
+
 std::vector<VisitResult> visit_each(Directories directories, const Visitor& visitor) {
   std::vector<VisitResult> results;
   for (std::map<uid_t, std::size_t> sizes; results.size() < directories.size();) {

@@ -16,6 +16,11 @@ using VisitResult = Result<std::vector<std::string>>;
 // Runs in a child process that has the permissions of the directory's user, so only its result comes back.
 using Visitor = std::function<VisitResult(const StateDirectory&)>;
 
+// The Visitor for a step that answers only yes or no, and the answer in its result. An error counts as no.
+using YesOrNo = std::function<Result<bool>(const StateDirectory&)>;
+Visitor yes_or_no(YesOrNo step);
+bool is_yes(const VisitResult& result);
+
 // Returns one result for each of `directories`. Each gets two seconds, and the results of one user 16 MiB.
 // The work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
 // Precondition: the directories are ours, or we are root.

@@ -38,9 +38,6 @@ struct RunRequest : LockRequest {
   std::optional<Duration> expect = {};     // see JobRef
   std::optional<std::string> job = {};     // --job, checked and in its normal spelling
   std::optional<std::string> output = {};  // --output
-  std::optional<std::string> item = {};    // the run is this item of `klock each`, and so no job
-  // Only for an item, whose `command` is the whole argv even with -c: that argv for messages and the store.
-  std::vector<std::string> shown_command = {};
   bool dry_run = false;
   bool json = false;  // for the report of --dry-run
 };
@@ -55,6 +52,7 @@ struct CallChoice {
 struct EachRequest : RunRequest {
   std::optional<std::string> round;  // --once: the key of the items' markers
   std::size_t parallel = 1;          // -P
+  std::size_t max_args = 1;          // the most items of one command
   bool null = false;                 // -0
   bool changed = false;
   bool clear = false;  // never together with `dry_run`

@@ -18,6 +18,7 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_most_parallel = 256;
+constexpr std::size_t k_most_args = 1000;
 constexpr Duration k_shortest_interval = std::chrono::milliseconds(100);
 
 Status add_once(const ParsedWords& words, RunRequest& request) {
@@ -68,8 +69,12 @@ Status add_line_options(const ParsedWords& words, EachRequest& request) {
   if (is_given(words, "nonblock") && find_given(words, "nonblock")->by_letter &&
       to_number<std::size_t>(request.name))
     return usage_error("-n takes no value, so " + request.name +
-                       " would be the batch's name; each command gets one item, so leave out -n " +
-                       request.name + ", and give the batch a name");
+                       " would be the batch's name; write --max-args " + request.name +
+                       ", and give the batch a name");
+  const std::string most = value_of(words, "max-args").value_or("1");
+  request.max_args = to_number<std::size_t>(most).value_or(0);
+  if (request.max_args == 0 || request.max_args > k_most_args)
+    return usage_error("--max-args: '" + most + "' is not a number from 1 to " + std::to_string(k_most_args));
   return {};
 }
 

@@ -52,10 +52,10 @@ constexpr std::string_view k_of_batches = "max-procs";  // only `klock each` has
 // The first row that applies is used.
 constexpr OptionHabit k_option_habits[] = {
     {"i, replace", k_of_batches, "leave it out and write {} for the item, or use -I STR"},
-    // The digits are what remains of -n1.
-    {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-args, max-lines", k_of_batches,
-     "leave out -n N and -L N: each line is one item, and each command gets one item as one word; to split "
-     "it, use -c 'set -f -- $1; ...'"},
+    // The digits are what remains of a word such as -rn1.
+    {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-lines", k_of_batches,
+     "each line is one item and one word, and --max-args N gives a command several; to split an item, use -c "
+     "'set -f -- $1; ...'"},
     {"colsep, C", k_of_batches,
      "let the shell split the item, as in -c 'IFS=,; set -f -- $1; load \"$1\" \"$2\"'"},
     {"a, arg-file", k_of_batches, "the list comes from standard input: write <FILE"},

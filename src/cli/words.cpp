@@ -79,7 +79,11 @@ class Splitter {
   Status take_option(const std::string& word) {
     ++at_;
     if (is_long_with_one_dash(word)) return unknown(word.substr(0, word.find('=')));
-    KLOCK_TRY(parsed, parse_option_word(syntax_, word, at_ < words_.size() ? &words_[at_] : nullptr));
+    // This is -n of xargs. klock's own -n takes no value, and -0 is an option too.
+    const bool is_max_args =
+        syntax_.command == "each" && word.starts_with("-n") && word[2] >= '1' && word[2] <= '9';
+    KLOCK_TRY(parsed, parse_option_word(syntax_, is_max_args ? "--max-args=" + word.substr(2) : word,
+                                        at_ < words_.size() ? &words_[at_] : nullptr));
     if (!parsed.unknown.empty()) return unknown(parsed.unknown);
     if (parsed.took_next) ++at_;
     for (GivenOption& given : parsed.options) split_.options.push_back(std::move(given));

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-// `klock each`: a shared run of NAME whose command is the dispatcher of the items (app/each).
+// `klock each`: a shared run of NAME, whose work is to dispatch the items (app/each).
+#include "app/each/call_guard.hpp"
 #include "app/each/dispatcher.hpp"
 #include "app/each/drain.hpp"
 #include "app/each/item_marks.hpp"
-#include "app/each/owed_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
 #include "app/reports/reporter.hpp"
@@ -14,23 +14,18 @@
 #include "flock/file_name.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
-#include "util/threads/shared_memory.hpp"
 
-#include <sys/prctl.h>
 #include <sys/wait.h>
 
 namespace klock {
 namespace {
 
-// What the options say about the command is for the items, which have guards of their own.
 void plan_call(Plan& plan) {
   plan.missing.reset();
   Claim& claim = plan.claims.front();
   claim.who.is_reader = claim.job->is_reader = false;
   claim.job->is_call = true;
-  plan.command.max_hold = {};
-  plan.command.tree = plan.command.bound_forwarded = false;
-  plan.command.stop_signal = SIGTERM;
+  claim.is_pipelined = plan.is_call = true;
 }
 
 // Returns false after it has reported a failure, which counts as one of --output would.
@@ -88,36 +83,31 @@ void settle_left_items(Run& run, const CallState& state) {
 }
 
 Status call_steps(Run& run, Batch& batch) {
-  KLOCK_TRY(state, map_shared<CallState>());
-  KLOCK_TRY(owed, map_shared<OwedMarks>());
-  batch.owed = owed.get();
+  const KeptConnection connection(*run.context().store);
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start || !prepare_output_dir(run, batch)) return {};
-  batch.id = run.plan.claims.front().token.id();
-  // The dispatcher is forked from the guard, and must not be taken for one.
-  std::array<char, 16> process_name{};
-  prctl(PR_GET_NAME, process_name.data());
-  run.plan.command.function = [&](int output_fd) {
-    batch.output_fd = output_fd;
-    prctl(PR_SET_NAME, process_name.data());
-    return dispatch_items(batch, run.context(), run.signals, *state);
-  };
-
+  KLOCK_TRY(guard, CallGuard::plan(run, batch));
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
-  const auto present_report = [&, call = report_of_call(run)] { return state->complete(call, batch); };
+  begin_call(run);
+  guard->fork_slots();
+  CallState state;
+  const auto present_report = [&, call = report_of_call(run)] { return state.complete(call, batch); };
   Reporter reporter(run.context(), batch.names.batch(), present_report);
-  watch_disks(run);
-  KLOCK_TRY(work, supervise_work(run));
-  work.output = state->stored_text(run.request.name);
+  auto dispatched = dispatch_items(run, batch, *guard, state);
+  if (!dispatched) run.locks->give_up(dispatched.error().what);
+  KLOCK_TRY(end, std::move(dispatched));
+  Work work{std::move(end.outcome)};
+  work.output = state.stored_text(run.request.name);
 
   // A call that leaves items to others has no result.
-  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state->has_result();
+  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state.has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
   end_call(run, work, batch, reporter, present_report());
-  settle_left_items(run, *state);
-  store_owed_marks(run, batch, work.is_signalled);
-  if (const std::string summary = state->summary(); !summary.empty() && speaks_to_terminal(run.context().say))
+  settle_left_items(run, state);
+  if (end.lacks_marks) run.outcome.settle(Outcome::error, exit_status(ErrorKind::unmarked));
+  if (end.lacks_marks) run.outcome.die_of = 0;
+  if (const std::string summary = state.summary(); !summary.empty() && speaks_to_terminal(run.context().say))
     run.context().say.tell(about(run.request.name, summary, {}, {}));
   return {};
 }

@@ -23,6 +23,20 @@ namespace {
 constexpr char k_shown_variables[] = "klock-variables";
 constexpr std::size_t k_largest_environment = std::size_t{4} << 20;
 
+constexpr char k_shown_ids[] = "KLOCK_IDS";
+
+std::string name_for_command(pid_t guard) {
+  return k_shown_variables + ('-' + std::to_string(guard));
+}
+
+void write_variables(Fd& file, const std::vector<std::string>& variables) {
+  const std::string text = join(variables, std::string_view("\0", 1));
+  const NoFileLimitSignal quiet;
+  if (file && (pwrite(file.get(), text.data(), text.size(), 0) != std::ssize(text) ||
+               ftruncate(file.get(), std::ssize(text)) != 0))
+    file.reset();
+}
+
 std::string label_name(std::string_view id) {
   return "klock-hold-" + std::string(id);
 }
@@ -106,11 +120,26 @@ bool runs_under_hold(pid_t pid, std::string_view id) {
 }
 
 Fd show_variables(const std::vector<std::string>& variables) {
-  const std::string text = join(variables, std::string_view("\0", 1));
   Fd file(memfd_create(k_shown_variables, MFD_CLOEXEC));
-  const NoFileLimitSignal quiet;
-  if (file && write(file.get(), text.data(), text.size()) != std::ssize(text)) file.reset();
+  write_variables(file, variables);
   return file;
+}
+
+void show_variables_of_command(Fd& file, pid_t guard, std::vector<std::string> variables,
+                               const std::vector<std::string>& ids) {
+  if (!file) file.reset(memfd_create(name_for_command(guard).c_str(), MFD_CLOEXEC));
+  variables.push_back(k_shown_ids + ('=' + join(ids, " ")));
+  write_variables(file, variables);
+}
+
+bool is_beside_hold(const ProcessFacts& guard, std::string_view id) {
+  const std::string ids = shown_below(guard, k_shown_ids);
+  return !ids.empty() && ids.find(id) == std::string::npos;
+}
+
+std::string shown_below(const ProcessFacts& guard, std::string_view variable) {
+  return shown_values(guard.parent, variable) +
+         values_in(find_memory_file(guard.parent, name_for_command(guard.pid)), variable);
 }
 
 std::string shown_values(pid_t pid, std::string_view variable) {
@@ -127,7 +156,7 @@ std::string values_among_ancestors(std::string_view variable) {
   // A guard's environment is that of its klock process, which is the next ancestor. So for a guard, read the
   // variables that its klock process has published instead.
   for (const ProcessFacts& ancestor : ancestor_processes())
-    values.insert(0, ancestor.name == k_guard_name ? shown_values(ancestor.parent, variable)
+    values.insert(0, ancestor.name == k_guard_name ? shown_below(ancestor, variable)
                                                    : values_in(ancestor.path("environ"), variable));
   return values;
 }

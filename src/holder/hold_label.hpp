@@ -2,6 +2,7 @@
 // Lets other processes find out through /proc which hold a process keeps, or runs under.
 #pragma once
 
+#include "proc/process_facts.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 
@@ -55,6 +56,17 @@ bool runs_under_hold(pid_t pid, std::string_view id);
 // until the returned descriptor is closed. Only users who may read the command's environment can see them. On
 // failure the descriptor is not open.
 Fd show_variables(const std::vector<std::string>& variables);
+
+// Likewise for a process with several commands: publishes the variables of the command below `guard`, and the
+// `ids` of its holds. `file` is closed, or is from an earlier call for that guard.
+void show_variables_of_command(Fd& file, pid_t guard, std::vector<std::string> variables,
+                               const std::vector<std::string>& ids);
+
+// Whether the command below `guard` is one of several, and does not run under the hold `id`.
+bool is_beside_hold(const ProcessFacts& guard, std::string_view id);
+
+// The shown_values() of the guard's klock process, and then those of the guard's own command.
+std::string shown_below(const ProcessFacts& guard, std::string_view variable);
 
 // The values of `variable` that process `pid` has published with show_variables(), each followed by a space;
 // "" if there are none, or we may not read them.

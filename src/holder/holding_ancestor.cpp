@@ -56,6 +56,7 @@ std::optional<HoldingAncestor> holding_ancestor(const Holder& holder,
   if (child == nullptr || (child->name != k_guard_name && !holder.id.empty()))
     return holding_shell(*found, child, holder.id, since);
   if (found->started > since + k_age_error) return std::nullopt;  // a dead holder's pid was reused
+  if (is_beside_hold(*child, holder.id)) return std::nullopt;
   return HoldingAncestor{*found};
 }
 

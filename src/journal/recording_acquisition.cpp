@@ -26,6 +26,7 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
   if (recorder_->store().capabilities().leases || claim_.detached)
     start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
   start.waited = end_wait();
+  if (claim_.in_series) start.scope = Event::Scope::statistics;
   // A run logs `acquired` later, so that its command is not delayed. A script's hold has no command to start,
   // so it is logged at once. So is a run whose job has another name than its lock, because `klock pause -w`
   // finds it only by its record.

@@ -53,6 +53,7 @@ void RecordingHold::record_result() {
   counted.who.has_result = false;
   counted.result = counted_result(result(), stop_request_ ? EventKind::forced : EventKind::released);
   counted.result_only = true;
+  if (claim_.in_series) counted.scope = Event::Scope::statistics;
   if (end_of_run_) counted.job.reset();
   static_cast<void>(recorder_->record(counted));
 }
@@ -87,7 +88,19 @@ void RecordingHold::record_end(EventKind kind, Recorder::To to) {
   Event end = end_event(kind);
   end.job.reset();
   lease_.reset();
+  write_end(std::move(end), to);
+}
+
+void RecordingHold::write_end(Event end, Recorder::To to) const {
+  if (claim_.in_series) end.scope = Event::Scope::statistics;
   static_cast<void>(recorder_->record(end, to));
+  if (!claim_.in_series || (is_quiet_ && end.kind == EventKind::released)) return;
+  Event start = event(EventKind::acquired);
+  start.fence = end.fence;
+  start.wall_us = end.wall_us - 1000 * end.held.value_or(Milliseconds()).count();
+  start.waited = Milliseconds();
+  start.scope = end.scope = Event::Scope::log;
+  for (const Event* const one : {&start, &end}) static_cast<void>(recorder_->record(*one, to));
 }
 
 // Logs that the hold is lost. If there is a `stop_request`, the hold was removed by force. The remover has
@@ -143,6 +156,7 @@ bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
 // process that removes a hold logs the end itself. Returns true, so that the end is logged, if the log cannot
 // be read or the store logs events itself.
 bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
+  if (claim_.in_series) return command_started_;
   if (recorder_->store().capabilities().logs_events) return true;
   const auto page = recorder_->store().history().events({}, deadline, interrupt);
   if (!page) return true;
@@ -208,13 +222,14 @@ void RecordingHold::record_release(const ReleaseResult& released, bool unattende
   end.unrenewed = claim_.by_token;
   end.result = result();
   end.reason = reason_;
-  static_cast<void>(recorder_->record(end));
+  write_end(std::move(end));
 }
 
 Result<ReleaseResult> RecordingHold::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   reason_ = end.reason;
   succeeded_ = end.succeeded;
   found_done_ = end.found_done;
+  is_quiet_ = end.is_quiet;
   if (end.kind == EventKind::lost) {
     auto released = inner_->release(end, deadline, interrupt);
     stop_request_.reset();

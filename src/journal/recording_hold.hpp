@@ -23,6 +23,8 @@ class RecordingHold final : public Hold {
                 std::optional<Grant> grant);
 
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  void announce_check(Extend extend) override { inner_->announce_check(extend); }
+  void announce_release(const HoldEnd& end) override { inner_->announce_release(end); }
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
@@ -37,6 +39,7 @@ class RecordingHold final : public Hold {
   Event end_event(EventKind kind) const;
   void record_end_of_run(EventKind kind);
   void record_end(EventKind kind, Recorder::To to = Recorder::To::all);
+  void write_end(Event end, Recorder::To to = Recorder::To::all) const;
   void record_result();
   void record_renewal(const Renewal& renewal);
   void record_loss(std::optional<StopRequest> stop_request, std::string reason);
@@ -67,6 +70,7 @@ class RecordingHold final : public Hold {
   std::string reason_;
   bool succeeded_ = false;
   bool found_done_ = false;
+  bool is_quiet_ = false;
 };
 
 }  // namespace klock

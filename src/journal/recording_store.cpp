@@ -110,7 +110,7 @@ Status Recorder::record(const Event& event, To to) const {
   if (to == To::all && !store_->capabilities().logs_events)
     logged = store_->history().record(event, k_never, {});
   if (!logged && journal_.log_failed) journal_.log_failed(logged.error());
-  if (journal_.audit_file.empty() || event.result_only) return logged;
+  if (journal_.audit_file.empty() || event.result_only || event.scope == Event::Scope::log) return logged;
   if (const auto written = write_audit(journal_.audit_file, event, store_->describe());
       !written && journal_.audit_failed)
     journal_.audit_failed(written.error());

@@ -109,9 +109,11 @@ struct Claim {
   // Until Acquisition::take_hold(), the claim is used by the same thread as its store, which may therefore
   // serve both over one connection. Such claims that wait at the same time must have the same token.
   bool shares_connection = false;
-  // One of many claims with `once` that a process makes one after the other, under a KeptConnection. Such a
-  // claim never enters a queue, and is logged only if it gets the lock. The store may lend its connection to
-  // the hold, which the store's thread must then release and destroy.
+  // The claim uses its store's connection as a holder too, under a KeptConnection. So only the thread that
+  // uses the store may use the hold, and nobody calls Hold::wait_for_change(). See Hold::announce_check().
+  bool is_pipelined = false;
+  // The claim is for an item of a batch, and is pipelined. It has `once`, and never enters a queue. The
+  // statistics count its hold, but the log gets the start only with an end that is not HoldEnd::is_quiet.
   bool in_series = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name

@@ -28,6 +28,12 @@ struct MarkerName {
   std::string key;
 };
 
+// The marker of Claim::once.
+struct NewMarker {
+  const Claim& claim;
+  std::string note = {};
+};
+
 using BriefMarkers = std::vector<std::optional<BriefMarker>>;  // nullopt: there is no such marker
 
 // The markers of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
@@ -44,9 +50,12 @@ class MarkerStore {
 
   // Checks that a marker can be written, where a hold does not prove that. Errors: refused, system.
   virtual Status prepare_markers() { return {}; }
-  // Writes the marker of Claim::once without a hold, unless it exists.
-  virtual Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
-                            Interrupt interrupt) = 0;
+  // Writes those of `markers` that do not exist, without a hold. A server gets one request for all. After an
+  // error, some may be written.
+  virtual Status add_markers(const std::vector<NewMarker>& markers, Instant deadline,
+                             Interrupt interrupt) = 0;
+  // Completes the markers that releases with Claim::in_series have written: a crash may undo them until then.
+  virtual void flush_markers() {}
   // Lets those of `markers` last for `keep` from now that have less than k_marker_due left, and are not
   // Marker::is_fixed. Never brings back a marker that is gone.
   virtual Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
@@ -172,7 +181,7 @@ class Connections {
     set_kept(true);
     return {};
   }
-  virtual void keep_to_budget(Instant /*deadline*/, Interrupt /*interrupt*/) {}
+  virtual Instant end_round(bool /*is_last*/, Instant /*deadline*/, Interrupt /*interrupt*/) { return {}; }
 };
 
 // Each pointer lives as long as its store. nullptr: the store lacks that facet.

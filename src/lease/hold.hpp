@@ -69,6 +69,7 @@ struct HoldEnd {
   bool write_marker = false;  // marks Claim::once as completed in the same step, if the hold is still ours
   bool found_done = false;    // the check of --unless has found the work done: a success of the job
   std::string note = {};      // for that marker; see Marker::note
+  bool is_quiet = false;      // for Claim::in_series: the log gets nothing, unless the release was forced
 };
 
 // done: our hold has ended. not_mine: somebody else has the lock. gone: our hold was missing, and no other
@@ -115,6 +116,12 @@ class Hold {
   // What a store implements for renew() and confirm().
   enum class Extend { no, yes };
   virtual Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) = 0;
+
+  // For Claim::is_pipelined: these say which call comes next, and do not block. The first such call of any
+  // hold sends all announced requests together, and the others find their answers. Precondition: that call
+  // follows, with the same `extend` or `end`. An announced release is tried only once.
+  virtual void announce_check(Extend /*extend*/) {}
+  virtual void announce_release(const HoldEnd& /*end*/) {}
 
   // Blocks until renew() may have something new to report, such as a stop request.
   virtual Result<Wake> wait_for_change(Instant until, Interrupt interrupt) = 0;

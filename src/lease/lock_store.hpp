@@ -156,10 +156,10 @@ class KeptConnection {
     return connections_ ? connections_->rest(deadline, interrupt) : Instant();
   }
 
-  // Like rest(), for an owner that is at work, and whose next request cannot be put off. It is cheap enough
-  // to follow every request.
-  void keep_to_budget(Instant deadline, Interrupt interrupt) const {
-    if (connections_) connections_->keep_to_budget(deadline, interrupt);
+  // Takes the place of rest() for the owner of pipelined holds, who calls it after each round of requests. It
+  // is cheap enough for that. With `is_last`, the store also writes what it has put off.
+  Instant end_round(bool is_last, Instant deadline, Interrupt interrupt) const {
+    return connections_ ? connections_->end_round(is_last, deadline, interrupt) : Instant();
   }
 
  private:

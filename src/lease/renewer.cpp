@@ -28,6 +28,43 @@ std::string seconds_text(Duration value) {
 
 }  // namespace
 
+void RenewalTries::note_wake_up(Instant now, Instant due) {
+  const bool late = due != k_never && now - due > k_noticeable && !in_trouble_;
+  overslept_ = late ? now - due : Duration::zero();
+}
+
+std::string RenewalTries::why_expired() const {
+  if (!own_fault_.empty()) return "it could not be renewed: " + own_fault_;
+  if (overslept_ == Duration::zero()) return "it could not be renewed in time";
+  return "klock was suspended for " + seconds_text(overslept_) + ", beyond the end of the lease";
+}
+
+// A server that is there but slow would fail every try of the usual length, so it gets twice the time of the
+// last try. The second half of the lease is kept for the quick tries on which survivable_outage() counts.
+Instant RenewalTries::end_of_try(Instant now, Instant deadline) const {
+  const Instant patient = std::min(now + 2 * answer_time_, deadline - ttl_ / 2);
+  const Instant end = std::min(deadline, std::max(now + renewal_timeout(ttl_), patient));
+  // A connection from the time of the outage may never answer, even if a proxy has accepted it. So a new try
+  // begins once the longest outage is over that the work is to survive.
+  const Instant last_chance = deadline - stop_margin_ - time_to_reconnect(ttl_);
+  return in_trouble_ && now < last_chance ? std::min(end, last_chance) : end;
+}
+
+bool RenewalTries::note_try(Instant begun, const Error* error) {
+  const bool has_answered = error == nullptr || error->kind == ErrorKind::not_ready;
+  answer_time_ = has_answered ? BootClock::now() - begun : Duration();
+  own_fault_ = error != nullptr && error->kind == ErrorKind::system ? error->what : "";
+  return std::exchange(in_trouble_, error != nullptr) != (error != nullptr);
+}
+
+std::optional<Lost> loss_in(const Renewal& renewal) {
+  if (const auto* gone = std::get_if<Gone>(&renewal))
+    return Lost{"its record is gone from the store", gone->removed};
+  if (const auto* other = std::get_if<NotMine>(&renewal))
+    return Lost{"somebody else holds it now", other->removed, other->holder};
+  return std::nullopt;
+}
+
 Renewer::Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
                  WhenAsked when_asked)
     : hold_(hold), lease_(lease), ttl_(ttl), on_extended_(std::move(on_extended)), when_asked_(when_asked) {}
@@ -75,7 +112,7 @@ void Renewer::poll_now() {
 void Renewer::stop() {
   // Even if the thread was never started, why_expired() must learn whether we were frozen past the first
   // renewal.
-  if (!started_) return record_lateness(BootClock::now(), first_due());
+  if (!started_) return tries_.note_wake_up(BootClock::now(), first_due());
   raise_event(stop_requested_.get());
   thread_->join();
 }
@@ -98,7 +135,7 @@ void Renewer::report(RenewalEvent event) {
 // false if stop() has interrupted the wait.
 bool Renewer::wait_until_due(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
-  if (in_trouble_) return sleep_until(due, interrupt);
+  if (tries_.in_trouble()) return sleep_until(due, interrupt);
   const auto wake = hold_.wait_for_change(due, interrupt);
   if (wake) return *wake != Wake::interrupted;
   // Perhaps the connection is gone: find out by renewing, but never in a tight loop.
@@ -121,24 +158,13 @@ Instant Renewer::due_from(Instant confirmed) const {
   return confirmed + std::max(renewal_interval(lease_.deadline - confirmed), k_shortest_pause);
 }
 
-void Renewer::record_lateness(Instant now, Instant due) {
-  const bool late = due != k_never && now - due > k_noticeable && !in_trouble_;
-  overslept_ = late ? now - due : Duration::zero();
-}
-
-std::string Renewer::why_expired() const {
-  if (!own_fault_.empty()) return "it could not be renewed: " + own_fault_;
-  if (overslept_ == Duration::zero()) return "it could not be renewed in time";
-  return "klock was suspended for " + seconds_text(overslept_) + ", beyond the end of the lease";
-}
-
 void Renewer::run() {
   Instant due = first_due();
   Backoff pauses(k_shortest_pause, k_longest_renewal_pause);
   for (;;) {
     const bool interrupted = !wait_until_due(due);
     const Instant now = BootClock::now();
-    record_lateness(now, due);
+    tries_.note_wake_up(now, due);
     if (interrupted) return;
     // Check this first: after being suspended or frozen we must not assume that we still hold the lock.
     if (now >= lease_.deadline) {
@@ -146,7 +172,7 @@ void Renewer::run() {
       return;
     }
     if (!renew_once(now)) return;
-    if (in_trouble_) {
+    if (tries_.in_trouble()) {
       due = std::min(BootClock::now() + pauses.next(), lease_.deadline);
     } else {
       due = due_from(now);
@@ -155,41 +181,22 @@ void Renewer::run() {
   }
 }
 
-// A server that is there but slow would fail every try of the usual length, so it gets twice the time of the
-// last try. The second half of the lease is kept for the quick tries on which survivable_outage() counts.
-Instant Renewer::end_of_try(Instant now) const {
-  const Instant patient = std::min(now + 2 * answer_time_, lease_.deadline - ttl_ / 2);
-  const Instant end = std::min(lease_.deadline, std::max(now + renewal_timeout(ttl_), patient));
-  // A connection from the time of the outage may never answer, even if a proxy has accepted it. So a new try
-  // begins once the longest outage is over that the work is to survive.
-  const Instant last_chance = lease_.deadline - stop_margin_ - time_to_reconnect(ttl_);
-  return in_trouble_ && now < last_chance ? std::min(end, last_chance) : end;
-}
-
 // Renews once and reports the outcome. Returns false when renewing should end.
 bool Renewer::renew_once(Instant now) {
-  auto renewal = hold_.renew(end_of_try(now), Interrupt{stop_requested_.get()});
-  const bool has_answered = renewal || renewal.error().kind == ErrorKind::not_ready;
-  answer_time_ = has_answered ? BootClock::now() - now : Duration();
+  auto renewal = hold_.renew(tries_.end_of_try(now, lease_.deadline), Interrupt{stop_requested_.get()});
   if (!renewal) {
-    own_fault_ = renewal.error().kind == ErrorKind::system ? renewal.error().what : "";
-    if (!std::exchange(in_trouble_, true)) report(Trouble{std::move(renewal).error(), lease_.deadline});
+    if (tries_.note_try(now, &renewal.error())) report(Trouble{std::move(renewal).error(), lease_.deadline});
     return true;
   }
   if (std::holds_alternative<Interrupted>(*renewal)) return false;
-  if (auto* gone = std::get_if<Gone>(&*renewal)) {
-    report(Lost{"its record is gone from the store", std::move(gone->removed), std::nullopt});
-    return false;
-  }
-  if (auto* other = std::get_if<NotMine>(&*renewal)) {
-    report(Lost{"somebody else holds it now", std::move(other->removed), std::move(other->holder)});
+  if (auto lost = loss_in(*renewal)) {
+    report(*std::move(lost));
     return false;
   }
   auto& renewed = std::get<Renewed>(*renewal);
-  own_fault_.clear();
   lease_.deadline = renewed.deadline;
   on_extended_(renewed.deadline);
-  if (std::exchange(in_trouble_, false)) report(Recovered{});
+  if (tries_.note_try(now, nullptr)) report(Recovered{});
   if (renewed.reclaimed) report(Reclaimed{});
   if (!renewed.stop) return true;
   // After the first stop request, report another only if it is a release by token, which may end the hold at

@@ -37,6 +37,34 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 // The pause before we try again to start a thread.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 
+// What the tries to renew a lease have shown so far: how long the next may take, and why the lease has ended.
+class RenewalTries {
+ public:
+  explicit RenewalTries(Duration ttl) : ttl_(ttl) {}
+
+  // Says how long before the end of the lease the work is stopped.
+  void set_stop_margin(Duration margin) { stop_margin_ = margin; }
+  // When a try that begins `now` has to end. `deadline` is that of the lease.
+  Instant end_of_try(Instant now, Instant deadline) const;
+  // `error` is nullptr after a success. Returns whether that changes in_trouble().
+  bool note_try(Instant begun, const Error* error);
+  void note_wake_up(Instant now, Instant due);
+
+  bool in_trouble() const { return in_trouble_; }
+  std::string why_expired() const;  // for the user
+
+ private:
+  const Duration ttl_;
+  Duration stop_margin_{};
+  bool in_trouble_ = false;
+  std::string own_fault_;   // why the last renewal failed, if this host was the cause
+  Duration overslept_{};    // how late we last woke up; 0 if at most 1 s, or while renewals fail
+  Duration answer_time_{};  // how long the last try took; 0 if it got no sign of life from the server
+};
+
+// The loss that a renewal has found, if any.
+std::optional<Lost> loss_in(const Renewal& renewal);
+
 // Keeps a lease alive from its own thread. Renews after renewal_interval() and waits in wait_for_change() in
 // between, so that a stop request arrives at once. While the Renewer exists, nobody else may use the hold. A
 // failed renewal is retried until the deadline. The hold is lost on NotMine, on Gone, and when the deadline
@@ -54,7 +82,7 @@ class Renewer {
   Instant first_due() const;
 
   // Says how long before the end of the lease the work is stopped. Call it before start().
-  void set_stop_margin(Duration margin) { stop_margin_ = margin; }
+  void set_stop_margin(Duration margin) { tries_.set_stop_margin(margin); }
 
   // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
@@ -88,16 +116,14 @@ class Renewer {
   // The last confirmed deadline; call it after stop().
   Instant deadline() const { return lease_.deadline; }
   // The reason to show to the user if deadline() has passed; call it after stop().
-  std::string why_expired() const;
+  std::string why_expired() const { return tries_.why_expired(); }
 
  private:
   Status make_thread();
   void run();
   bool wait_until_due(Instant due);
   Instant due_from(Instant confirmed) const;
-  void record_lateness(Instant now, Instant due);
   bool renew_once(Instant now);
-  Instant end_of_try(Instant now) const;
   void report(RenewalEvent event);
 
   Hold& hold_;
@@ -105,14 +131,10 @@ class Renewer {
   const Duration ttl_;
   const std::function<void(Instant)> on_extended_;
   const WhenAsked when_asked_;
-  Duration stop_margin_{};
+  RenewalTries tries_{ttl_};
   bool ends_only_ = false;
   bool started_ = false;
   bool asked_ = false;
-  bool in_trouble_ = false;
-  std::string own_fault_;   // why the last renewal failed, if this host was the cause
-  Duration overslept_{};    // how late we last woke up; 0 if at most 1 s, or while renewals fail
-  Duration answer_time_{};  // how long the last try took; 0 if it got no sign of life from the server
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;

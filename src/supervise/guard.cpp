@@ -43,8 +43,6 @@ constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 constexpr Duration k_duplicate_window = milliseconds(1000);
 
 constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
-constexpr Duration k_time_for_releases = std::chrono::seconds(2);  // see CommandOptions::function
-
 // The wait status of timeout(1) after it has signalled its command.
 constexpr int k_status_of_timeout = k_exit_max_hold << 8;
 
@@ -97,7 +95,7 @@ class Guard : private CommandState {
   std::vector<int> own_descriptors() const;
   void close_klock_descriptors();
   void make_room();
-  bool take_holds(const msghdr& packet, std::size_t count);
+  bool take_holds(const msghdr& packet, const GuardMessage& message);
   void read_messages(short events);
   void start(const GuardMessage& message);
   void read_later_run();
@@ -140,7 +138,8 @@ class Guard : private CommandState {
   Fd stderr_;  // a copy of the caller's stderr, to which on_outlived and on_missed write
   Fd label_;   // shows `force-release --stale` that the command is still being stopped
   bool outlived_ = false;
-  std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
+  std::vector<Fd> holds_;     // descriptors that keep kernel locks held while they are open
+  std::vector<Fd> incoming_;  // of GuardMessageKind::more
   GuardState& shared_;
   CommandOptions& options_;
   const DeadMansSwitch& last_resort_;
@@ -199,7 +198,8 @@ std::vector<int> Guard::own_descriptors() const {
   std::vector<int> kept{socket_.get(), signals_.get(), timer_.get(), stderr_.get()};
   kept.insert(kept.end(), options_.kept_fds.begin(), options_.kept_fds.end());
   for (const int end : last_resort_.fds()) kept.push_back(end);
-  for (const Fd& hold : holds_) kept.push_back(hold.get());
+  for (const auto* const fds : {&holds_, &incoming_})
+    for (const Fd& hold : *fds) kept.push_back(hold.get());
   return kept;
 }
 
@@ -214,22 +214,29 @@ void Guard::make_room() {
   GuardMessage message;
   if (recv(socket_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_PEEK) <= 0 || message.descriptors == 0)
     return;
-  holds_.clear();  // safe, as the klock process has them open too
   std::vector<Fd> places;
   for (std::int32_t i = 0; i < message.descriptors; ++i)
-    if (!places.emplace_back(fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0))) return close_klock_descriptors();
+    if (!places.emplace_back(fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0))) {
+      places.clear();
+      holds_.clear();  // safe, as the klock process has them open too
+      return close_klock_descriptors();
+    }
 }
 
-// Keeps the descriptors that came with a message. Returns false if not all `count` of them have arrived.
-bool Guard::take_holds(const msghdr& packet, std::size_t count) {
+// Keeps the descriptors that came with a message. Returns false if not all of them have arrived.
+bool Guard::take_holds(const msghdr& packet, const GuardMessage& message) {
+  const auto count = static_cast<std::size_t>(message.descriptors);
   const cmsghdr* header = CMSG_FIRSTHDR(&packet);
   if (header == nullptr || header->cmsg_type != SCM_RIGHTS) return count == 0;
   std::vector<int> fds((header->cmsg_len - CMSG_LEN(0)) / sizeof(int));
   std::memcpy(fds.data(), CMSG_DATA(header), fds.size() * sizeof(int));
-  if (fds.size() == count) holds_.clear();  // the new descriptors replace the earlier ones
-  for (const int fd : fds) holds_.push_back(above_stdio(Fd(fd)));
-  return fds.size() == count &&
-         std::all_of(holds_.begin(), holds_.end(), [](const Fd& hold) { return bool(hold); });
+  for (const int fd : fds) incoming_.push_back(above_stdio(Fd(fd)));
+  const bool is_whole =
+      fds.size() == count && std::ranges::all_of(incoming_, [](const Fd& hold) { return bool(hold); });
+  if (message.kind == GuardMessageKind::more) return is_whole;
+  if (is_whole) holds_.clear();  // the new descriptors replace the earlier ones
+  std::ranges::move(std::exchange(incoming_, {}), std::back_inserter(holds_));
+  return is_whole;
 }
 
 void Guard::read_messages(short events) {
@@ -248,7 +255,7 @@ void Guard::read_messages(short events) {
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return;
     if (got <= 0) return on_klock_gone();
-    const bool taken = take_holds(packet, static_cast<std::size_t>(message.descriptors));
+    const bool taken = take_holds(packet, message);
     if (!taken && message.kind == GuardMessageKind::start) return not_started(EMFILE);
     if (message.kind == GuardMessageKind::start && klock_is_alive) start(message);
     if (message.kind == GuardMessageKind::forward) forward_once(message.value, false);
@@ -279,7 +286,7 @@ void Guard::start(const GuardMessage& message) {
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.report_start) report(ReportKind::started, command_);
-  if (!at_check_ && !options_.on_later_run) return detach();
+  if (!at_check_ && !options_.serves_again) return detach();
   // The next command needs the inherited descriptors too.
   if (!closed_) close_klock_descriptors();
 }
@@ -287,9 +294,8 @@ void Guard::start(const GuardMessage& message) {
 void Guard::read_later_run() {
   if (shared_.duty != GuardDuty::later_run) return;
   const std::vector<char*> texts = shared_.later_run.texts();
-  options_.note = texts.at(0);
-  options_.program = texts.at(1);
-  options_.argv.assign(texts.begin() + 2, texts.end());
+  options_.program = texts.at(0);
+  options_.argv.assign(texts.begin() + 1, texts.end());
 }
 
 // Closes the caller's descriptors, so that we hold no pipe open after the command.
@@ -351,10 +357,8 @@ void Guard::forward(int signal) {
 void Guard::on_klock_gone() {
   socket_.reset();
   if (shared_.duty == GuardDuty::idle) _exit(0);
-  read_later_run();
-  if (shared_.duty == GuardDuty::later_run) options_.on_later_run(options_.note);
   if (command_ == 0) leave();
-  if (options_.on_later_run) detach();
+  if (options_.serves_again) detach();
   if (options_.make_label) label_ = above_stdio(options_.make_label());
 }
 
@@ -364,9 +368,11 @@ void Guard::leave() {
   if (!closed_) close_klock_descriptors();
   detach_stdio(signals_.get());
   stderr_.reset();
+  if (shared_.passed_on != 0) raise(shared_.passed_on);
+  if (options_.before_release) options_.before_release();
   label_.reset();
   holds_.clear();
-  if (shared_.passed_on != 0) raise(shared_.passed_on);
+  incoming_.clear();
   if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_, shared_.deadline());
   _exit(0);
 }
@@ -508,16 +514,11 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   cause_ = cause;
   all_.spare_services(false);
   poll_at_ = k_never;
-  const bool stops_itself = options_.function && !command_dead_;
-  kill_at_ = std::min(kill_at_, now + kill_after() + (stops_itself ? k_time_for_releases : Duration()));
+  kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
   const Duration used = thread_processor_time();
-  if (stops_itself) {
-    kill(command_, k_stop_runs_signal);
-  } else {
-    sent_stop_signal_ = options_.stop_signal;
-    report_refusal(all_.end_with(sent_stop_signal_), sent_stop_signal_);
-  }
+  sent_stop_signal_ = options_.stop_signal;
+  report_refusal(all_.end_with(sent_stop_signal_), sent_stop_signal_);
   all_.signal(SIGCONT);
   if (all_.is_large()) time_to_kill_ = time_to_kill(thread_processor_time() - used);
 }
@@ -561,12 +562,14 @@ bool Guard::has_missed_a_process() const {
 // A process that is left, even a zombie, would count as part of the next command.
 bool Guard::can_serve_again() const {
   siginfo_t child{};
-  return options_.on_later_run && cause_ == StopCause::none && !asked_to_end_ && !shows_done_ &&
+  return options_.serves_again && cause_ == StopCause::none && !asked_to_end_ && !shows_done_ &&
          waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) != 0;
 }
 
 void Guard::finish() {
   last_resort_.disarm();
+  if (options_.on_success && status_ == 0 && cause_ == StopCause::none && shared_.passed_on == 0)
+    options_.on_success();
   if (keep_leader_) reap(command_);
   if (!socket_) {
     holds_.clear();  // a write to stderr may block

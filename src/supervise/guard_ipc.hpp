@@ -64,7 +64,7 @@ struct GuardState {
   std::atomic<GuardDuty> duty{
       GuardDuty::first_run};  // the guard sets `idle`, and the klock process ends that
   SharedTexts environment;    // NAME=VALUE
-  SharedTexts later_run;      // of its CommandOptions: `note`, `program`, and then `argv`
+  SharedTexts later_run;      // of its CommandOptions: `program`, and then `argv`
 
   Duration kill_after(const CommandOptions& options) const {
     return std::min(options.kill_after, Duration(most_kill_after_ns.load(std::memory_order_relaxed)));
@@ -76,15 +76,16 @@ static_assert(std::atomic<std::int64_t>::is_always_lock_free && std::atomic<Stop
 // Each message to the guard is one datagram, and EOF on the socket means that the other side is dead.
 // `start` starts the command, and `forward` passes a signal on to it. `spread` is for a signal that the
 // command's group has got from the terminal: with --tree the guard sends it to the processes outside that
-// group. `wake` makes the guard read GuardState again, or brings new lock descriptors.
-enum class GuardMessageKind : std::int32_t { start, forward, spread, wake };
+// group. `wake` makes the guard read GuardState again, or brings new lock descriptors. `more` brings
+// descriptors that belong to the next message.
+enum class GuardMessageKind : std::int32_t { start, forward, spread, wake, more };
 struct GuardMessage {
   GuardMessageKind kind{};
   std::int32_t value = 0;  // start: the group to join, or 0 for a new group; forward, spread: the signal
   std::int32_t descriptors = 0;  // how many come with the message
   std::int32_t has_output = 0;   // 1: the last of them is for the command's output, and not for a lock
 };
-inline constexpr std::size_t k_most_message_fds = k_most_hold_fds + 1;
+inline constexpr std::size_t k_most_message_fds = 250;  // the kernel allows 253
 
 enum class ReportKind : std::int32_t { started, not_started, too_late, suspended, refused, ended };
 struct Report {

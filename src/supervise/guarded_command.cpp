@@ -24,6 +24,7 @@
 #include <cerrno>
 #include <cstring>
 #include <iterator>
+#include <map>
 #include <new>
 #include <utility>
 
@@ -57,7 +58,14 @@ std::uint64_t digest_of_files(const std::vector<int>& fds) {
   return digest;
 }
 
+// The guards that this process has forked and not reaped yet.
+std::map<pid_t, const GuardState*>& own_guards() {
+  static std::map<pid_t, const GuardState*> guards;
+  return guards;
+}
+
 std::optional<int> reap(pid_t pid) {
+  own_guards().erase(pid);
   int status = 0;
   for (;;) {
     const pid_t got = waitpid(pid, &status, 0);
@@ -74,7 +82,8 @@ struct GuardedCommand::Impl {
 
   bool begin_later_run(CommandOptions& later);
   void resume_guard() const;
-  Status write_message(GuardMessage message, const std::vector<int>& fds) const;
+  Status write_message(GuardMessage message, std::vector<int> fds) const;
+  Status write_packet(GuardMessage message, std::span<const int> sent) const;
   Status send(GuardMessage message, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
   void await_command_in_group();
@@ -118,11 +127,13 @@ Result<std::unique_ptr<GuardedCommand>> GuardedCommand::prepare(CommandOptions o
   Fd socket(ends[0]);
   Fd guards_end(ends[1]);
   KLOCK_TRY(shared, map_shared<GuardState>());
+  if (options.argv.empty()) shared->duty = GuardDuty::idle;
   auto impl = std::make_unique<Impl>(std::move(options), std::move(shared));
   impl->guard = fork();
   if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->shared, impl->options, impl->last_resort);
   if (impl->guard < 0) return system_failure("cannot start the guard", errno);
   impl->socket = std::move(socket);
+  own_guards()[impl->guard] = impl->shared.get();
   // If the guard dies, its orphans become our children, so that we can stop them.
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   return std::unique_ptr<GuardedCommand>(new GuardedCommand(std::move(impl)));
@@ -130,7 +141,7 @@ Result<std::unique_ptr<GuardedCommand>> GuardedCommand::prepare(CommandOptions o
 
 // The duty changes last, so that the guard finds a whole run or none, wherever we may die.
 bool GuardedCommand::Impl::begin_later_run(CommandOptions& later) {
-  std::vector<std::string> texts{later.note, later.program};
+  std::vector<std::string> texts{later.program};
   texts.insert(texts.end(), later.argv.begin(), later.argv.end());
   pollfd death{socket.get(), POLLIN, 0};
   if (later.tree != options.tree || poll(&death, 1, 0) != 0 || !shared->later_run.assign(texts)) return false;
@@ -267,6 +278,22 @@ bool GuardedCommand::is_guard_idle() const {
   return impl_->guard != 0 && shared.duty == GuardDuty::idle && shared.passed_on == 0 && !impl_->is_disturbed;
 }
 
+void GuardedCommand::reap_orphans() {
+  for (siginfo_t dead{};
+       waitid(P_ALL, 0, &dead, WEXITED | WNOHANG | WNOWAIT | __WNOTHREAD) == 0 && dead.si_pid != 0;
+       dead = {}) {
+    const auto is_its = [&](const auto& one) {
+      return one.first == dead.si_pid || one.second->command == dead.si_pid;
+    };
+    if (std::ranges::any_of(own_guards(), is_its)) return;
+    reap(dead.si_pid);
+  }
+}
+
+pid_t GuardedCommand::guard() const {
+  return impl_->guard;
+}
+
 int GuardedCommand::event_fd() const {
   return impl_->socket.get();
 }
@@ -298,17 +325,21 @@ Status GuardedCommand::Impl::send(GuardMessage message, const std::vector<int>& 
   return write_message(message, fds);
 }
 
-Status GuardedCommand::Impl::write_message(GuardMessage message, const std::vector<int>& fds) const {
+Status GuardedCommand::Impl::write_message(GuardMessage message, std::vector<int> fds) const {
   if (message.kind != GuardMessageKind::start) is_disturbed = true;
+  std::erase(fds, -1);
+  std::span<const int> rest = fds;
+  for (; rest.size() > k_most_message_fds; rest = rest.subspan(k_most_message_fds))
+    KLOCK_CHECK(write_packet({GuardMessageKind::more}, rest.first(k_most_message_fds)));
+  return write_packet(message, rest);
+}
+
+Status GuardedCommand::Impl::write_packet(GuardMessage message, std::span<const int> sent) const {
   iovec data{&message, sizeof message};
   msghdr packet{};
   packet.msg_iov = &data;
   packet.msg_iovlen = 1;
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_message_fds)> control{};
-  std::vector<int> sent;
-  std::copy_if(fds.begin(), fds.end(), std::back_inserter(sent), [](int fd) { return fd >= 0; });
-  if (std::ssize(sent) - message.has_output > std::ptrdiff_t{k_most_hold_fds})
-    return failure(ErrorKind::system, "too many locks for the guard");
   if (!sent.empty()) {
     const std::size_t size = sizeof(int) * sent.size();
     packet.msg_control = control.data();
@@ -401,10 +432,11 @@ CommandEvent GuardedCommand::Impl::take_over(const OnSignalDenied& on_refusal) {
   reap(std::exchange(guard, 0));
   const pid_t command = shared->command.load();
   if (command == 0) return CommandEnded{std::nullopt, StopCause::guard_gone};
-  stop_without_guard(group_of(command), on_refusal);
+  ProcessGroup group = group_of(command);
+  for (const auto& [other, state] : own_guards()) group.leave_out(other);
+  stop_without_guard(std::move(group), on_refusal);
   const auto status = reap(command);
-  while (waitpid(-1, nullptr, WNOHANG) > 0) {
-  }
+  reap_orphans();
   take_terminal_back();
   return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone,
                       has_living_child() ? Leftover::missed : Leftover::none, shared->passed_on,

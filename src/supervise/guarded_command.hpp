@@ -8,6 +8,7 @@
 #include "util/result.hpp"
 
 #include <signal.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/types.h>
 
@@ -34,18 +35,9 @@ struct SignalDenied {
   Of of;
 };
 
-// Tells a process of CommandOptions::function to stop its runs.
-inline constexpr int k_stop_runs_signal = SIGVTALRM;
-
 struct CommandOptions {
-  std::vector<std::string> argv;  // the command; not empty
+  std::vector<std::string> argv;  // the command; if it is empty, the guard begins idle (see `serves_again`)
   std::string program;            // argv[0] resolved (find_program)
-  // If set, the command's process calls this in place of the exec, and exits with the result. It has all
-  // signals blocked, and of klock's descriptors only the output of start(), which is its argument. The
-  // function does its work in runs with guards of their own. So a stop sends only k_stop_runs_signal to that
-  // process, and SIGKILL waits two seconds more if the lease allows, in which those runs can release their
-  // locks.
-  std::function<int(int output_fd)> function;
   // An optional command that the first start() runs, with /dev/null as its stdin; a second start() then runs
   // `argv`. Everything that this header says of the command also holds for the check.
   std::vector<std::string> check;
@@ -56,13 +48,15 @@ struct CommandOptions {
   // SIGKILL. With this flag they are left running instead, as after a normal end.
   bool spare_survivors = false;
   int stop_signal = SIGTERM;
-  Duration max_hold{};           // the time limit, counted from the first start(); 0: none
-  bool stop_at_deadline = true;  // false: the command may outlive the lease (--on-lost warn)
-  bool tree = false;             // every descendant counts (--tree), not only the command's group
-  sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
-  bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
-  bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
-  std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
+  Duration max_hold{};               // the time limit, counted from the first start(); 0: none
+  bool stop_at_deadline = true;      // false: the command may outlive the lease (--on-lost warn)
+  bool tree = false;                 // every descendant counts (--tree), not only the command's group
+  sigset_t original_mask{};          // the command's signal mask: SignalReader::original_mask()
+  bool ignore_chld = false;          // the command starts with SIGCHLD ignored, because klock did
+  std::optional<rlimit> file_limit;  // the command's RLIMIT_NOFILE, if klock has raised its own
+  std::optional<mode_t> file_mask;   // the command's umask, if other threads may call without_umask()
+  bool report_start = true;          // false: no CommandStarted event, which spares klock a wake-up
+  std::vector<int> kept_fds;         // descriptors that the guard keeps open for on_klock_gone
   // The guard calls this as soon as the klock process has died, and keeps the result while it stops the
   // command.
   std::function<Fd()> make_label;
@@ -70,6 +64,10 @@ struct CommandOptions {
   // `started` is true if the command itself was started, and not only its check. `deadline` is the lease's.
   // If klock or the guard has received an ending signal, that signal is blocked and pending.
   std::function<void(bool started, Instant deadline)> on_klock_gone;
+  // The guard calls this just before on_klock_gone, while it still has the descriptors of the locks.
+  std::function<void()> before_release;
+  // The guard calls this when the command has exited with 0, and was neither stopped nor asked to end.
+  std::function<void()> on_success;
   // The guard calls this when a stop has ended the command but not all its descendants, while the klock
   // process lives, which may be frozen or blocked. The function stops further processes, and kills them by
   // `limit`. It returns whether that has needed SIGKILL.
@@ -80,16 +78,12 @@ struct CommandOptions {
   // Likewise, but in place of a report of Leftover::missed. It needs on_outlived to be set too.
   std::function<void()> on_missed;
 
-  // If set, the guard stays after a command that has ended undisturbed and has left no process behind, and
-  // can serve a further run; see GuardedCommand::prepare(). Such a guard has the memory and the callbacks of
-  // its first run. So before it calls any of the others for a later run, it calls this one with the `note` of
-  // that run.
-  std::function<void(const std::string& note)> on_later_run;
-  std::string note;  // without a NUL
+  // The guard stays after a command that has ended undisturbed and has left no process behind, and can serve
+  // a further run; see GuardedCommand::prepare(). It keeps the memory and the callbacks of its first run.
+  bool serves_again = false;
 };
 
 inline constexpr std::size_t k_most_holds = 64;
-inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 
 // Why the command was stopped; `none` if it was not. `lost`: klock has found that the hold is lost. `forced`:
 // a stop request has come. `max_hold`: the time limit is over. `deadline`: the lease was about to end without
@@ -129,11 +123,11 @@ using CommandEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnde
 // that runs as another user cannot be stopped: it is waited for, however long that takes.
 class GuardedCommand {
  public:
-  // Forks the guard; call it while the process has one thread. Signals must be blocked already (signals.hpp).
-  // Makes this process a subreaper. Errors: system.
+  // Forks the guard. If the process has further threads, the callbacks must need no mutex of theirs. Signals
+  // must be blocked already (signals.hpp). Makes this process a subreaper. Errors: system.
   //
   // If there is an `earlier` command, takes over its guard if possible, which saves the fork. The options
-  // must then be the same as those of `earlier`, except `argv`, `program`, `tree` and `note`.
+  // must then be the same as those of `earlier`, except `argv`, `program` and `tree`.
   static Result<std::unique_ptr<GuardedCommand>> prepare(CommandOptions options,
                                                          std::unique_ptr<GuardedCommand> earlier = {});
 
@@ -145,9 +139,9 @@ class GuardedCommand {
   GuardedCommand& operator=(const GuardedCommand&) = delete;
 
   // Tells the guard to run the command with `environment` (NAME=VALUE) added. With `stop_at_deadline` the
-  // command will be dead by `deadline`, unless extend() moves that. The guard keeps copies of `hold_fds` (at
-  // most k_most_hold_fds; -1 is skipped) open until it reports the command's end. Unless
-  // `output_fd` is -1, it becomes the command's stdout and stderr.
+  // command will be dead by `deadline`, unless extend() moves that. The guard keeps copies of `hold_fds` (-1
+  // is skipped) open until it reports the command's end. Unless `output_fd` is -1, it becomes the command's
+  // stdout and stderr.
   //
   // If `deadline` is too near to run anything, the only event is CommandEnded{nullopt, StopCause::deadline};
   // if the guard has no room for the copies, it is CommandNotStarted{EMFILE}. Does not block, except that in
@@ -195,9 +189,14 @@ class GuardedCommand {
   // if we die. It does so if on_stopped is set, and a command that was not stopped has left processes behind.
   bool is_guard_staying() const;
 
-  // After the last event: whether the guard waits for a further run (CommandOptions::on_later_run). Such a
+  // After the last event: whether the guard waits for a further run (CommandOptions::serves_again). Such a
   // guard does nothing if this process dies, so the object may be kept after the release.
   bool is_guard_idle() const;
+
+  // Reaps the dead processes that the main thread has adopted, until it meets one that a GuardedCommand has
+  // yet to reap. A process may have several commands, all of which belong to that thread.
+  static void reap_orphans();
+  pid_t guard() const;  // 0 once next_event() has found it dead
 
   int event_fd() const;  // readable when next_event() has something to do
   // Returns the next event, or nullopt if there is none yet. If it finds the guard dead, it blocks: this

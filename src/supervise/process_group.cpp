@@ -198,11 +198,17 @@ bool is_only_child_and_dead(pid_t pid) {
 // A cheap first test, by the process group alone. False proves that `pid` is no member; true does not prove
 // that it is one.
 bool ProcessGroup::may_belong(pid_t pid) const {
-  if (scope_ == Scope::tree || pid == command_) return true;
+  if (scope_ == Scope::tree || pid == command_) return !is_left_out(pid);
   const pid_t group = getpgid(pid);
   return (group == group_ || (scope_ == Scope::shared_group && group == led_) ||
           subgroups_.contains(group)) &&
-         !is_spared(pid);
+         !is_spared(pid) && !is_left_out(pid);
+}
+
+bool ProcessGroup::is_left_out(pid_t pid) const {
+  for (; !others_.empty() && pid > 1 && pid != getpid(); pid = parent_of(pid))
+    if (others_.contains(pid)) return true;
+  return false;
 }
 
 // A signal to a whole group would reach its services too, so the members of such a group are signalled one by
@@ -236,7 +242,7 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
   const auto visit = [&](pid_t pid, bool is_inner) {
     if (may_belong(pid) || (is_inner && inner_groups_.contains(getpgid(pid))))
       members.emplace_back(pid, is_inner);
-    else if (is_a_guard(pid)) {
+    else if (is_a_guard(pid) && !others_.contains(pid)) {
       members.emplace_back(pid, true);
       if (with_inner_runs_) kill(pid, k_hurry_signal);  // only that guard knows whether it has --tree
     }
@@ -277,7 +283,7 @@ std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t mos
 }
 
 void ProcessGroup::claim_unstoppable() {
-  search_.find(getpid(), [](pid_t) { return true; });
+  search_.find(getpid(), [this](pid_t pid) { return !is_left_out(pid); });
 }
 
 void ProcessGroup::adopt_orphans() {
@@ -441,7 +447,7 @@ bool ProcessGroup::any_alive() const {
   // Our children stand for all descendants only if orphans come to us, which a sandbox may deny.
   const bool has_all = is_subreaper();
   // With Scope::tree every descendant counts, so one living child is proof enough.
-  if (ours == Children::living && scope_ == Scope::tree) return true;
+  if (ours == Children::living && scope_ == Scope::tree && others_.empty()) return true;
   if (has_all && ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
   Processes processes;
   if (!processes.usable()) {
@@ -454,7 +460,7 @@ bool ProcessGroup::any_alive() const {
   for (const pid_t pid : processes.pids()) {
     ProcessFacts process;
     if (may_belong(pid) && examine(processes, scope_of(pid), pid, process) != Member::no) return true;
-    if (is_orphaned_guard(processes, pid)) return true;
+    if (!others_.contains(pid) && is_orphaned_guard(processes, pid)) return true;
   }
   return false;
 }

@@ -103,6 +103,9 @@ class ProcessGroup {
 
   bool is_large() const { return is_large_; }
 
+  // For a caller with several commands: its child `guard`, and the descendants of that, are no members.
+  void leave_out(pid_t guard) { others_.insert(guard); }
+
   // Call it once the command has been reaped, because its pid may be reused from then on.
   void forget_command() { command_ = 0; }
 
@@ -119,12 +122,14 @@ class ProcessGroup {
   bool is_signalled_as_group(pid_t pid) const { return scope_of(pid) == Scope::own_group && !starter_; }
   bool any_alive() const;
   bool is_spared(pid_t pid) const;
+  bool is_left_out(pid_t pid) const;
   bool may_belong(pid_t pid) const;
 
   Scope scope_ = Scope::own_group;
   pid_t command_ = 0;
   pid_t group_ = 0;
-  pid_t led_ = 0;  // the id that a group made by the command would have: the command's pid
+  pid_t led_ = 0;           // the id that a group made by the command would have: the command's pid
+  std::set<pid_t> others_;  // see leave_out()
   mutable std::set<pid_t> subgroups_;
   mutable std::set<pid_t> groups_in_tree_;  // with Scope::tree: the other groups that a signal has found
   // The groups of inner runs are noted at the first signal too, while the parents that reveal them still

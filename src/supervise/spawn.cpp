@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -100,29 +101,17 @@ bool enter_group(const ChildArguments& setup) {
   return true;
 }
 
-int fork_function(const ChildArguments& setup) {
-  const pid_t child = fork();
-  if (child < 0) return errno;
-  if (child == 0) {
-    if (!enter_group(setup)) _exit(127);
-    close_descriptors_of_klock({setup.image.output_fd});
-    environ = const_cast<char**>(setup.image.environment);
-    _exit(setup.options.function(setup.image.output_fd));
-  }
-  // The guard may have to signal the group before the child has run.
-  setpgid(child, setup.group);
-  setup.shared.command.store(child);
-  return 0;
-}
-
 // Runs in the child, which shares its parent's memory until the exec, and so may only make system calls.
 int child_main(void* argument) {
   const ChildArguments& setup = *static_cast<const ChildArguments*>(argument);
   if (enter_group(setup)) {
     if (setup.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
     sigprocmask(SIG_SETMASK, &setup.options.original_mask, nullptr);
-    if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.image.output_fd))
+    if ((!setup.image.reads_nothing || point_stdin_to_nothing()) && redirect_output(setup.image.output_fd)) {
+      if (setup.options.file_limit) setrlimit(RLIMIT_NOFILE, &*setup.options.file_limit);
+      if (setup.options.file_mask) umask(*setup.options.file_mask);
       execve(setup.image.program, setup.image.argv, setup.image.environment);
+    }
   }
   setup.shared.exec_error.store(errno);
   _exit(127);
@@ -134,7 +123,6 @@ int run_image(const Image& image, const CommandOptions& options, pid_t group, Gu
   if (group != 0)
     status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
   ChildArguments setup{image, options, getpid(), group, shared, last_resort, status.get()};
-  if (options.function) return fork_function(setup);
   shared.exec_error.store(0);
   // This clone(2) works like vfork(2). vfork() itself is avoided because the thread sanitizer replaces it
   // with a plain fork, after which we would go on before the child's exec.

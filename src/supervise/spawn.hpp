@@ -17,7 +17,7 @@ struct Program {
   bool reads_nothing = false;  // its stdin is /dev/null
 };
 
-// Runs `program`, or CommandOptions::function, as a child of the calling process, in process group `group`
+// Runs `program` as a child of the calling process, in process group `group`
 // (0: a new group), with the variables of `shared.environment` added to ours. Returns 0, or the errno of the
 // fork or exec. The child's pid is in `shared.command` (0 after a failure). As with execvp(3), a file of no
 // known format is given to /bin/sh. A new group becomes the target of `last_resort`. Blocks until the exec is

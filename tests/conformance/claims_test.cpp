@@ -110,7 +110,7 @@ TEST_P(FullClaimConformance, AMarkerKeepsItsNoteAndItsTimeWhenItIsExtended) {
   const std::int64_t before_ms = wall_ms();
   EXPECT_EQ(*mine->release(soon(), {}, {.write_marker = true, .note = "1@2.3 gone"}), Released::done);
   MarkerStore& markers = **store_->markers();
-  ASSERT_TRUE(markers.add_marker(once("late"), "4@5.6 7", soon(), {}));
+  ASSERT_TRUE(markers.add_markers({{once("late"), "4@5.6 7"}}, soon(), {}));
   const std::vector<MarkerName> names{{claim.lock, "k"}, {claim.lock, "late"}};
   ASSERT_TRUE(markers.extend_markers(names, std::chrono::days(30), soon(), {}));
   const BriefMarkers found = *markers.read_markers(names, soon(), {});
@@ -121,7 +121,7 @@ TEST_P(FullClaimConformance, AMarkerKeepsItsNoteAndItsTimeWhenItIsExtended) {
 }
 
 TEST_P(FullClaimConformance, AClaimThatReplacesAMarkerGetsTheLock) {
-  ASSERT_TRUE((*store_->markers())->add_marker(once("k"), {}, soon(), {}));
+  ASSERT_TRUE((*store_->markers())->add_markers({{once("k")}}, soon(), {}));
   Claim claim = once("k");
   claim.once->replaces = true;
   EXPECT_TRUE(take(*contend(*store_, claim)));

@@ -27,9 +27,9 @@ endforeach()
 # A sanitizer makes a start of klock ten times slower, so each gets the files that show it something: where threads have
 # something to do, or where much is parsed and shown.
 if(KLOCK_SANITIZE)
-  set(subjects bad_input directory_faults each flock_dialect foreign_locks modes settings shell_acquire stats terminal tls tree watch)
+  set(subjects bad_input directory_faults each each_ahead max_args flock_dialect foreign_locks modes settings shell_acquire stats terminal tls tree watch)
   if(KLOCK_SANITIZE STREQUAL "thread")
-    set(subjects each_stops guard if_unavailable lease redlock waiting)
+    set(subjects each_ahead each_stops guard if_unavailable lease redlock waiting)
   endif()
   foreach(subject IN LISTS subjects)
     if(NOT subject IN_LIST all_subjects)

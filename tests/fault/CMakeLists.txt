@@ -35,7 +35,7 @@ endforeach()
 foreach(store postgres pgbouncer standby)
   klock_fault_test(${store} klock --store ${store} --holds 100 --limit 400)
 endforeach()
-foreach(store local direct postgres pgbouncer)
+foreach(store local direct sentinel cluster postgres pgbouncer)
   klock_fault_test(${store}_batches klock --store ${store} --contenders batches --holds 400 --limit 400)
 endforeach()
 klock_fault_test(mixed_scripts klock --store mixed --contenders scripts --holds 100 --limit 400)
@@ -43,9 +43,9 @@ klock_fault_test(postgres_scripts klock --store postgres --contenders scripts --
 klock_fault_test(postgres_pools klock --store postgres --contenders pools --holds 40 --limit 400)
 klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 30 --limit 400)
 
-# klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
+# klock_fault_bug(NAME SOURCE STORE LAW [ARGUMENT...]): klock with bugs/NAME.patch in SOURCE, which breaks LAW. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.
-function(klock_fault_bug name source store)
+function(klock_fault_bug name source store law)
   set(patched ${CMAKE_CURRENT_BINARY_DIR}/${name}.cpp)
   set(original ${PROJECT_SOURCE_DIR}/src/${source})
   set(patch ${CMAKE_CURRENT_SOURCE_DIR}/bugs/${name}.patch)
@@ -57,11 +57,12 @@ function(klock_fault_bug name source store)
   target_link_libraries(klock_bug_${name} PRIVATE klock_cli GTest::gtest)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)
   # Without faults that would only take the place of those that show these bugs.
-  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 500
+  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds ${law} --limit 500 ${ARGN}
                    --without freeze_waiters lose_answers lose_scripts)
 endfunction()
 
-klock_fault_bug(no_claim store/redis/session/script_session.cpp direct)
-klock_fault_bug(early_release supervise/guard.cpp direct)
-klock_fault_bug(late_deadline store/redis/session/script_session.cpp direct)
-klock_fault_bug(minority store/redlock/redlock_session.cpp redlock)
+klock_fault_bug(no_claim store/redis/session/script_session.cpp direct exclusion)
+klock_fault_bug(early_release supervise/guard.cpp direct exclusion)
+klock_fault_bug(late_deadline store/redis/session/script_session.cpp direct exclusion)
+klock_fault_bug(minority store/redlock/redlock_session.cpp redlock exclusion)
+klock_fault_bug(release_before_mark app/each/held_items.cpp direct repeated --contenders batches)

@@ -2,10 +2,10 @@
 """Calls of `klock each` as contenders: their lists, their processes as prey, and the laws of items."""
 import copy
 import json
+import signal
 import subprocess
 import threading
 import time
-from types import SimpleNamespace
 
 import faults
 from newest import forgot, is_disturbed, was_stopped_by_a_fault
@@ -15,6 +15,7 @@ WEIGHTS = {"drain": 30, **{kind: weight for kind, weight in faults.WEIGHTS.items
 LENGTHS = {"drain": (3500, 4000)}  # ms, after which the drain is waited for
 KILLED = -9
 DRAINED_WITHIN = 2000 * MSEC
+LONGEST_AHEAD = 1000 * MSEC
 
 
 def inbox():
@@ -24,11 +25,33 @@ def inbox():
 
 
 class Prey(faults.Prey):
-    """The run of the call itself, or that of one item, whose worker stands for klock."""
+    """A call with its own guard, or with the guard of one item. Either way `command` is that of an item."""
 
-    def __init__(self, run, pid, snapshot):
-        super().__init__(SimpleNamespace(pid=pid), snapshot)
-        self.run = run
+    def __init__(self, run, snapshot, guard):
+        super().__init__(run, snapshot)
+        self._look = type(snapshot)
+        guards = [one.pid for one in snapshot.children(run.pid) if one.comm == "lock-guard"]
+        commands = [command for pid in guards for command in snapshot.children(pid)[:1] if command.comm != "lock-guard"]
+        own = [command for command in commands if command.ppid == guard]
+        self.guard, self.is_item, self.holds = guard, bool(own), bool(commands)
+        self.command, self.group = next(((command.pid, command.pgrp) for command in own or commands), (None, None))
+
+    def strike(self, kind):
+        if kind not in ("freeze_host", "kill_host"):
+            return super().strike(kind)
+        faults.send(signal.SIGSTOP, self.klock)
+        guards = [one.pid for one in self._look().children(self.klock)]
+        faults.send(signal.SIGSTOP, *guards)
+        frozen = self._look()
+        groups = [command.pgrp for guard in guards for command in frozen.children(guard) if command.pgrp == command.pid]
+
+        def send(number):
+            faults.send(number, *guards)
+            for group in groups:
+                faults.send_group(number, group)
+            faults.send(number, self.klock)
+        send(signal.SIGKILL if kind == "kill_host" else signal.SIGSTOP)
+        return None if kind == "kill_host" else lambda: send(signal.SIGCONT)
 
     def suits(self, kind):
         """The processes of a call guard each other, so a second fault might leave nobody to stop a command."""
@@ -56,8 +79,7 @@ def drain(run, klock, note):
 
 
 def as_prey(run, snapshot):
-    call = Prey(run, run.pid, snapshot)
-    return [call, *(Prey(run, worker.pid, snapshot) for worker in snapshot.children(call.command))]
+    return [Prey(run, snapshot, one.pid) for one in snapshot.children(run.pid) if one.comm == "lock-guard"]
 
 
 def runs_of_items(journal):
@@ -73,6 +95,13 @@ def runs_of_items(journal):
 def was_frozen(journal, run):
     """A whole host may be frozen between the start of a command and its first record."""
     return any(fault.kind == "freeze_host" and fault.target == run.who and fault.begin < run.begin for fault in journal.faults.values())
+
+
+def was_taken_before_late_mark(journal, run, own, ns):
+    """A call that has lost its lease writes the mark later, when another call may have taken the lock ahead already."""
+    was_busy = any(hold.who.startswith(run.who + "/") and hold.begin and hold.begin < ns for hold in journal.holds.values())
+    return (was_busy and run.begin < ns + LONGEST_AHEAD + stalled(journal, ns, run.begin) and
+            all(was_stopped_by_a_fault(journal, earlier) for earlier in own if earlier.end and earlier.end < ns))
 
 
 def violations_of_drain(journal, run):
@@ -92,7 +121,8 @@ def violations(journal, runs):
         if not any(run.end and run.end < ns for run in own):
             yield "truth", ns, f"{name} counts as done, and has not succeeded", tuple(run.who for run in own)
         for run in own:
-            if run.begin > ns and not forgot(journal, own[0].start, run.begin) and not was_frozen(journal, run):
+            if run.begin > ns and not (forgot(journal, own[0].start, run.begin) or was_frozen(journal, run) or
+                                       was_taken_before_late_mark(journal, run, own, ns)):
                 yield "repeated", run.begin, f"{run} began after its mark", (run.who,)
     for own in runs.values():
         for a, b in zip(own, own[1:]):

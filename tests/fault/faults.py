@@ -126,7 +126,7 @@ def _kill_host(prey):
 def _force(prey, force):
     """An administrator's wish; asked like that, the command ends before anybody else begins."""
     name = prey.run.step.name
-    if prey.run.step.items or (prey.run.step.parallel and prey.klock != prey.run.pid):
+    if prey.run.step.items or (prey.run.step.parallel and prey.is_item):
         with contextlib.suppress(OSError), open(f"/proc/{prey.command}/environ", "rb") as file:
             name += ":" + file.read().partition(b"KLOCK_ITEM=")[2].partition(b"\0")[0].decode()
     popen = subprocess.Popen([*force(prey.run.host), name], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,

@@ -124,7 +124,7 @@ def batch_steps(seed, contender, modes=MODES):
     chance = random.Random(f"{seed} batch {contender}")
     for step in steps(seed, contender, modes):
         yield step._replace(name=chance.choice(["hot", "own"]), mode="exclusive", parallel=chance.randint(1, 3),
-                            kind=chance.choices([step.kind, "failing"], [9, 1])[0], hold_ms=step.hold_ms + chance.randrange(300),
+                            kind=chance.choices([step.kind, "failing"], [9, 1])[0], hold_ms=step.hold_ms + chance.randrange(chance.choice([1, 300])),
                             if_unavailable=chance.choice(["fail", "wait"]), pause_ms=chance.randrange(1500))
 
 

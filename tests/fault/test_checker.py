@@ -279,6 +279,15 @@ def test_an_item_that_starts_after_its_mark_or_again_in_one_call_is_found():
     assert found(call("c0.0", 50, 0, (10, 20, False), (30, 40, True))) == ["repeated"]
 
 
+def test_only_an_item_that_was_taken_ahead_may_start_just_after_the_late_mark_of_a_disturbed_call():
+    late = call("c0.0", 26, 79, (10, 20, True)), ["marked 25000000 n a"]
+    busy = ["begin 22000000 c1.0/22 n:b exclusive 22 1", "end 29000000 c1.0/22 n:b exclusive 22 1"]
+    frozen = fault(1, "freeze_klock", "c0.0", 20)
+    assert found(*late, frozen, call("c1.0", 41, 0, (30, 40, True)), busy) == []
+    assert found(*late, frozen, call("c1.0", 1200, 0, (1100, 1110, True)), busy) == ["repeated"]
+    assert "repeated" in found(*late, call("c1.0", 41, 0, (30, 40, True)), busy)
+
+
 def test_status_0_without_the_success_of_an_item_is_found():
     assert found(call("c0.0", 21, 0, (10, 20, False))) == ["truth"]
     assert found(call("c0.0", 15, 0), call("c1.0", 21, 0, (10, 20, True))) == ["truth"]

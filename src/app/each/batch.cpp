@@ -2,6 +2,7 @@
 #include "app/each/batch.hpp"
 
 #include "app/run/shell_command.hpp"
+#include "util/text/unicode.hpp"
 #include "util/text/url_secrets.hpp"
 
 namespace klock {
@@ -31,27 +32,34 @@ bool Batch::is_done_by(std::string_view item, const std::string& note,
   return request.round || note.empty() || !is_other_file(note, look(item));
 }
 
-Result<std::vector<std::string>> Batch::command_of(std::string_view item) const {
-  KLOCK_CHECK(line.check(item));
-  std::vector<std::string> words = line.words_for(item);
+Result<std::vector<std::string>> Batch::command_of(const Items& some) const {
+  for (const std::string_view item : some) KLOCK_CHECK(line.check(item));
+  std::vector<std::string> words = line.words_for(some);
   if (!request.shell_command) return words;
   // A | in an item must not decide on the shell, unless the item is the string.
   KLOCK_TRY(argv, marking_shell_command(line.is_item_the_string() ? words.front() : *request.shell_command));
   argv.erase(std::ranges::find(argv, "-c") + 1, argv.end());
   argv.push_back(std::move(words.front()));
-  if (const std::string shell = users_shell(); is_posix_shell(shell))
-    argv.insert(argv.end(), {shell, std::string(item)});
+  if (const std::string shell = users_shell(); is_posix_shell(shell)) {
+    argv.push_back(shell);
+    argv.insert(argv.end(), some.begin(), some.end());
+  }
   return argv;
 }
 
 std::vector<std::string> Batch::shown_command_of(std::string_view item) const {
-  std::vector<std::string> words = line.words_for(masked_urls(item));
+  std::vector<std::string> words = line.words_for({masked_urls(item)});
   return request.shell_command ? shell_command(words.front()) : words;
 }
 
 std::optional<std::string> Batch::output_path_of(std::string_view item) const {
   if (!request.output_dir) return std::nullopt;
   return *request.output_dir + (request.output_dir->ends_with('/') ? "" : "/") + names.output_name_of(item);
+}
+
+std::string quoted_item(std::string_view item) {
+  constexpr std::size_t k_longest_shown = 500;
+  return "'" + shortened(masked_urls(item), k_longest_shown) + "'";
 }
 
 }  // namespace klock

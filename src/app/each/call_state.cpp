@@ -4,7 +4,6 @@
 #include "jobs/job_line.hpp"
 #include "output/escape.hpp"
 #include "output/message.hpp"
-#include "util/text/text_field.hpp"
 #include "util/text/unicode.hpp"
 #include "util/text/url_secrets.hpp"
 
@@ -24,67 +23,48 @@ std::string with_last_line(std::string lines, const std::string& message) {
 
 }  // namespace
 
-void CallState::update(const Batch& batch, const Schedule& schedule) {
-  if (progress_.counts == schedule.counts() && progress_.estimate == schedule.estimate()) return;
-  ++version_;
-  take_counts(batch, schedule);
-  ++version_;
-}
-
-void CallState::take_counts(const Batch& batch, const Schedule& schedule) {
-  const auto is_done = [&](const Failure& failure) {
-    return schedule.is_done(batch.items[failure.position]);
-  };
-  Failure* const first = progress_.failures.data();
-  progress_.listed =
-      static_cast<std::size_t>(std::remove_if(first, first + progress_.listed, is_done) - first);
-  progress_.counts = schedule.counts();
-  progress_.estimate = schedule.estimate();
+void CallState::update(const Schedule& schedule) {
+  const Locked locked(mutex_);
+  if (counts_ && counts_->failed != schedule.counts().failed)
+    std::erase_if(failures_, [&](const Failure& failure) { return schedule.is_done(failure.item); });
+  counts_ = schedule.counts();
+  estimate_ = schedule.estimate();
 }
 
 void CallState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                            std::string_view item, const ItemResult& result, std::int64_t mark_ms) {
+                            std::string_view item, const ItemResult& result) {
   const std::string& cause = result.cause;
-  ++version_;
-  take_counts(batch, schedule);
-  auto& [counts, estimate, failures, listed] = progress_;
-  if (listed == failures.size())
-    std::shift_left(failures.begin(), failures.end(), 1);
-  else
-    ++listed;
-  Failure& failure = failures.at(listed - 1) = {batch.position_of(item), BootClock::now(), mark_ms};
-  put_text(failure.cause, shortened(cause, k_longest_part));
-  put_text(failure.output, result.output);
-  ++version_;
-
+  update(schedule);
+  const Locked locked(mutex_);
+  if (failures_.size() == k_most_failures) failures_.pop_front();
+  failures_.push_back(
+      {item, BootClock::now(), result.mark_ms, shortened(cause, k_longest_part), result.output});
   const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
   const std::string quoted = "'" + part(masked_urls(item)) + "'";
-  put_text(last_failure_, "the last to fail was " + quoted + ": " + part(cause));
-  put_text(lines_, with_last_line(lines_.data(), about(batch.request.name,
-                                                       quoted + " has failed: " + part(cause), store, {})));
+  last_failure_ = "the last to fail was " + quoted + ": " + part(cause);
+  lines_ =
+      with_last_line(lines_, about(batch.request.name, quoted + " has failed: " + part(cause), store, {}));
 }
 
 std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& batch) {
-  const std::uint64_t version = version_;
-  const Progress progress = progress_;
-  // Unlike a plain load, this step cannot come before the end of the copying.
-  if (version % 2 != 0 || version_.fetch_add(0) != version || !progress.counts) return std::nullopt;
+  const Locked locked(mutex_);
+  if (!counts_) return std::nullopt;
   report.round = batch.round;
   report.items = batch.items.size();
-  report.done = progress.counts->done;
-  report.done_here = progress.counts->done_here;
-  report.failed_here = progress.counts->failed_here;
-  report.failed = progress.counts->failed;
-  report.estimate = progress.estimate;
-  for (const Failure& failure : std::span(progress.failures).first(progress.listed)) {
-    const std::string_view item = batch.items.at(failure.position);
+  report.done = counts_->done;
+  report.done_here = counts_->done_here;
+  report.failed_here = counts_->failed_here;
+  report.failed = counts_->failed;
+  report.estimate = estimate_;
+  for (const Failure& failure : failures_) {
+    const std::string_view item = failure.item;
     report.failures.push_back({masked_urls(item),
-                               failure.cause.data(),
+                               failure.cause,
                                batch.names.lock_of(item).name,
                                batch.round,
                                report.host,
                                boot_ms(failure.time),
-                               failure.output.data(),
+                               failure.output,
                                {},
                                failure.mark_ms});
     if (!batch.stored_directory.empty())
@@ -94,22 +74,21 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
 }
 
 void CallState::set_refusal(const std::string& message) {
-  put_text(lines_, "klock: " + message);
+  lines_ = "klock: " + message;
 }
 
-std::string CallState::summary() const {
-  if (!progress_.counts) return {};
-  const auto [done, running, failed, left, done_here, failed_here] = *progress_.counts;
+std::string CallState::summary() {
+  const Locked locked(mutex_);
+  if (!counts_) return {};
+  const auto [done, running, failed, left, done_here, failed_here] = *counts_;
   if (done + running + failed + left == 0) return "the list is empty";
-  // Items are still running only if the dispatcher was killed, and they get no mark.
   return std::to_string(done_here) + " done now, " + std::to_string(done - done_here) +
-         " done before or by others, " + std::to_string(failed) + " failed, " +
-         std::to_string(left + running) + " left";
+         " done before or by others, " + std::to_string(failed) + " failed, " + std::to_string(left) +
+         " left";
 }
 
-std::string CallState::stored_text(const std::string& name) const {
-  if (last_failure_.front() == '\0') return lines_.data();
-  return with_last_line(lines_.data(), about(name, summary(), {}, last_failure_.data()));
+std::string CallState::stored_text(const std::string& name) {
+  return last_failure_.empty() ? lines_ : with_last_line(lines_, about(name, summary(), {}, last_failure_));
 }
 
 }  // namespace klock

@@ -3,19 +3,18 @@
 
 #include "app/each/drain.hpp"
 #include "app/each/item_marks.hpp"
+#include "app/each/left_items.hpp"
 #include "app/each/progress_line.hpp"
-#include "app/each/workers.hpp"
+#include "app/each/slots.hpp"
+#include "app/locking/lease_advice.hpp"
 #include "app/locking/overdue.hpp"
-#include "app/wait/waiting.hpp"
-#include "output/escape.hpp"
-#include "supervise/guarded_command.hpp"
-#include "util/command_line.hpp"
+#include "supervise/terminal.hpp"
 #include "util/exit_status.hpp"
 #include "util/random.hpp"
-#include "util/text/join.hpp"
+#include "util/system_calls.hpp"
 
-#include <map>
-#include <set>
+#include <sys/eventfd.h>
+#include <sys/wait.h>
 
 namespace klock {
 namespace {
@@ -25,19 +24,37 @@ constexpr int k_eager_inspections = 8;
 
 class Dispatcher {
  public:
-  Dispatcher(const Batch& batch, const Context& context, SignalReader& signals, CallState& state)
-      : batch_(batch), context_(reopen_context(context)), signals_(signals), state_(state) {}
+  Dispatcher(Run& run, const Batch& batch, CallGuard& guard, CallState& state, TaskPool tasks)
+      : run_(run), batch_(batch), guard_(guard), state_(state), tasks_(std::move(tasks)) {}
 
-  ExitResult run() {
+  Result<Dispatched> run() {
+    if (!interrupted_) return system_failure("cannot prepare threads", errno);
+    if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
+    guard_.table().has_begun = true;
+    if (const Status counted = run_.locks->set_command_started(true); !counted)
+      tell_unwritten(context_, name_, counted.error().what);
+    run_.locks->do_deferred_work();
+    if (has_leases_) batch_.store_access.longest_request = renewal_interval(settings_.ttl.value);
+    if (batch_.are_all_files_missing()) schedule_.inspect_all_items();
+    KLOCK_CHECK(holds_.start(*lock_.hold, lock_.lease));
     follow_schedule();
     // Other calls may have done the rest while our last items ran.
-    if (signal_ == 0 && !error_) {
+    if (!is_raised(interrupt_)) {
       schedule_.recount_all();
       follow_schedule();
-      if (drained_by_) forget_drain_request();
     }
+    if (is_raised(interrupt_)) holds_.give_up();
+    holds_.stop();
+    take_hold_news();
+    // A request that stays expires, and concerns no other call.
+    if (left_.drained_by && !is_raised(interrupt_))
+      static_cast<void>(context_.store->facets().markers->clear_marker(
+          drain_request_.lock, drain_request_.key, context_.deadline()));
     ProgressLine::erase(context_.say, batch_.request);
-    return conclude();
+    messages_.flush(true);
+    const ExitResult result = conclude();
+    end_.wait_status = result.die_of != 0 ? result.die_of : W_EXITCODE(result.status, 0);
+    return Dispatched{std::move(end_), held_.lacks_marks()};
   }
 
  private:
@@ -45,333 +62,398 @@ class Dispatcher {
 
   void follow_schedule() {
     for (;;) {
-      take_signals();
-      if (schedule_.has_read_marks()) state_.update(batch_, schedule_);
+      schedule_.set_stalled(!messages_.empty());
       const Step step = schedule_.next_step(BootClock::now());
-      if (step.kind == Step::Kind::finish) return;
-      // A step that a signal has interrupted comes again, unless the signal ends the call.
-      if (const Status done = perform(step); !done && !is_raised(interrupt_)) on_error(done.error());
+      if (step.kind == Step::Kind::finish && held_.empty()) break;
+      perform(step);
+    }
+    if (schedule_.has_read_marks()) state_.update(schedule_);
+  }
+
+  void perform(const Step& step) {
+    switch (step.kind) {
+      case Step::Kind::read_marks:
+        return read_first_marks();
+      case Step::Kind::inspect:
+        return inspect();
+      case Step::Kind::take:
+        return take();
+      case Step::Kind::start:
+        return start();
+      case Step::Kind::give_back:
+        for (const std::string_view item : schedule_.give_back()) held_.give_back(held_[item]);
+        return;
+      case Step::Kind::flush:
+        schedule_.begin_flush(BootClock::now());
+        return held_.flush([this] { schedule_.on_flushed(); });
+      case Step::Kind::next_pass:
+        return schedule_.next_pass(BootClock::now());
+      case Step::Kind::recount:
+        return recount();
+      case Step::Kind::wait:
+      case Step::Kind::finish:
+        return wait(step.until);
     }
   }
 
-  Status perform(const Step& step) {
-    if (step.kind == Step::Kind::read_marks) {
-      return read_first_marks();
-    } else if (step.kind == Step::Kind::inspect) {
-      return inspect();
-    } else if (step.kind == Step::Kind::start) {
-      return start();
-    } else if (step.kind == Step::Kind::next_pass) {
-      schedule_.next_pass(BootClock::now());
-    } else if (step.kind == Step::Kind::recount) {
-      recount();
-    } else {
-      wait(step.until);
-    }
-    return {};
+  // Has another thread call `request`, and gives its result to `then`. The schedule awaits that.
+  template <class Request, class Then>
+  void ask(Request request, Then then) {
+    const auto result = std::make_shared<std::optional<std::invoke_result_t<Request>>>();
+    tasks_.run([result, request] { result->emplace(request()); }, [result, then] { then(**result); });
   }
 
-  Status read_first_marks() {
-    keep_connection();
-    const Items items = schedule_.items_to_read();
-    KLOCK_TRY(marks, read_all_marks(batch_, context_, items, interrupt_));
-    for (std::size_t i = 0; i < items.size(); ++i)
-      if (marks[i].has_earlier_pause) earlier_paused_.insert(items[i].data());
-    if (can_extend_)
-      if (Status extended = extend_marks(batch_, context_, marks, interrupt_); !extended) {
-        if (extended.error().kind == ErrorKind::unreachable) return extended;
-        can_extend_ = false;
-        tell("the marks could not be extended: " + extended.error().what, {});
+  void read_first_marks() {
+    const Items items = schedule_.begin_reading_marks();
+    ask([this, items,
+         extends = can_extend_] { return read_marks_at_start(batch_, context_, items, extends, interrupt_); },
+        [this, items](Result<MarksAtStart>& found) {
+          if (!found) return on_failed_request(found.error());
+          on_store_works();
+          for (std::size_t i = 0; i < items.size(); ++i) {
+            is_list_known_ |= found->marks[i].name.has_value();
+            if (found->marks[i].has_earlier_pause) earlier_paused_.insert(items[i].data());
+          }
+          if (!earlier_paused_.empty()) schedule_.inspect_all_items();
+          if (!found->extended)
+            call_.tell("the marks could not be extended: " + found->extended.error().what);
+          can_extend_ &= found->extended.has_value();
+          if (found->refused.error) left_.add_refused(*found->refused.error, found->refused.positions.size());
+          schedule_.on_marks(done_flags(found->marks), BootClock::now(), found->refused.positions);
+        });
+  }
+
+  void inspect() {
+    const Instant now = BootClock::now();
+    const Items items = schedule_.begin_inspection(now);
+    const auto drain = now >= next_drain_read_ ? std::optional(drain_request_) : std::nullopt;
+    const bool rests = idle_inspections_ >= k_eager_inspections;
+    const auto request = [=, this]() -> Result<std::pair<Inspection, Instant>> {
+      KLOCK_TRY(found, inspect_items(batch_, context_, items, interrupt_, drain));
+      for (std::size_t i = 0; i < items.size(); ++i)
+        if (found.states[i] == ItemState::pending && earlier_paused_.contains(items[i].data())) {
+          KLOCK_TRY(marks, read_all_marks(batch_, context_, {items[i]}, interrupt_));
+          if (marks.front().has_earlier_pause) found.states[i] = ItemState::paused;
+        }
+      return std::pair(std::move(found), rests ? rest() : Instant());
+    };
+    ask(request, [=, this](auto& found) {
+      // A user's permissions may leave out the key of the request. The step then comes again, without that
+      // key.
+      if (!found && found.error().kind == ErrorKind::refused && drain) {
+        next_drain_read_ = BootClock::now() + drain_pauses_.next();
+        return schedule_.on_failed_request();
       }
-    RefusedItems refused = find_refused_items(batch_, context_, items, marks);
-    if (refused.error) add_refused(*std::move(refused.error), refused.positions.size());
-    schedule_.on_marks(done_flags(marks), BootClock::now(), refused.positions);
-    return {};
+      if (!found) return on_failed_request(found.error());
+      on_inspected(items, found->first);
+      if (idle_inspections_ > k_eager_inspections) schedule_.put_off_next_pass(found->second);
+    });
   }
 
-  void add_refused(Error error, std::size_t count) {
-    if (!refusal_) refusal_ = std::move(error);
-    refused_ += count;
+  // For any thread. Returns when the call may ask again, if it is to keep to the budget of a waiter.
+  Instant rest() const {
+    const StoreTurn turn(batch_.store_access, context_);
+    return KeptConnection(*context_.store).rest(turn.deadline(), interrupt_);
   }
 
-  Status start() {
-    if (!can_mark_) {
-      KLOCK_TRY(markers, context_.store->markers());
-      KLOCK_CHECK(markers->prepare_markers());
-      can_mark_ = true;
+  void on_inspected(const Items& items, Inspection& found) {
+    for (std::size_t i = 0; i < items.size(); ++i) {
+      is_list_known_ |= found.marks[i].name || found.locks[i].occupancy != Occupancy::free;
+      if (found.states[i] != ItemState::running) continue;
+      // A run joins the hold of its caller.
+      if (is_among(found.locks[i].holders, run_.plan.claims.front().ancestors))
+        found.states[i] = ItemState::pending;
+      else if (schedule_.waits_for_others() && settings_.overdue.value > Duration::zero() &&
+               !overdue_.found() && overdue_.check(context_, found.locks[i], Mode::exclusive))
+        schedule_.end_with_this_pass();
     }
-    // A new worker has missed the signals from before its fork, so it gets its item only in the next step.
-    if (!workers_.has_idle()) return workers_.add();
-    const std::string_view item = schedule_.start(random_below);
+    std::optional<Crowd> crowd;
+    if (found.calls) {
+      const auto rank =
+          std::ranges::count_if(*found.calls, [&](const Holder& call) { return call.id < id_; });
+      const bool is_seen = std::ranges::count(*found.calls, id_, &Holder::id) > 0;
+      crowd = {found.calls->size() + (is_seen ? 0 : 1), static_cast<std::size_t>(rank)};
+    }
+    schedule_.on_states(found.states, crowd, BootClock::now());
+    if (found.pause) left_.pause = found.pause;
+    if (found.drained_by) left_.drained_by = found.drained_by;
+    if (found.pause || found.drained_by) schedule_.halt();
+    const bool is_idle =
+        !schedule_.is_first_pass() && std::ranges::count(found.states, ItemState::pending) == 0;
+    idle_inspections_ = is_idle ? idle_inspections_ + 1 : 0;
+    if (is_idle) on_store_works();
+  }
+
+  void take() {
+    const Items items = schedule_.begin_take(random_below, BootClock::now());
+    const auto request = [this, planned = std::make_shared<ItemTake>(held_.plan_take(items))] {
+      take_items(batch_, context_, holds_, *planned);
+      return std::move(*planned);
+    };
+    ask(request, [this](ItemTake& taken) {
+      if (!taken.status) std::ranges::fill(taken.ends, ItemEnd::untried);
+      if (const auto refused = std::ranges::count(taken.ends, ItemEnd::refused); refused > 0)
+        left_.add_refused(*taken.refusal, static_cast<std::size_t>(refused));
+      schedule_.on_taken(taken.ends, BootClock::now());
+      held_.add(taken);
+      taken.status ? on_store_works() : on_error(taken.status.error());
+    });
+  }
+
+  void start() {
+    const Items items = schedule_.start(slots_.room_for_arguments());
     // The first line of progress must come before anything that the command writes.
     show_progress();
-    workers_.start(item);
-    return {};
-  }
-
-  // The workers get the other signals themselves, and pass them on.
-  void take_signals() {
-    while (const auto signal = signals_.take()) {
-      const int number = static_cast<int>(signal->ssi_signo);
-      if (number == k_stop_runs_signal)
-        workers_.stop();
-      else if (!asks_batch_to_end(number, item_signal_))
-        continue;
-      if (signal_ == 0) signal_ = number;
-      schedule_.abort();
-    }
-  }
-
-  void keep_connection() {
-    if (!connection_) connection_.emplace(*context_.store);
-    idle_at_ = BootClock::now() + k_batch_idle_time;
-  }
-
-  Status inspect() {
-    keep_connection();
-    const Items items = schedule_.items_to_inspect();
-    auto inspection = inspect_items(batch_, context_, items, interrupt_, drain_request_);
-    // A user's rights may leave out the key of the request. The step then comes again, without that key.
-    if (!inspection && inspection.error().kind == ErrorKind::refused &&
-        std::exchange(drain_request_, std::nullopt))
-      return {};
-    KLOCK_TRY(found, std::move(inspection));
-    for (std::size_t i = 0; i < found.states.size(); ++i) {
-      const ItemMark& mark = found.marks[i];
-      is_list_known_ |= mark.name || found.locks[i].occupancy != Occupancy::free;
-      if (mark.name && !mark.is_done) other_marks_[items[i].data()] = mark.since_wall_ms;
-      if (found.states[i] == ItemState::pending && earlier_paused_.contains(items[i].data())) {
-        KLOCK_TRY(marks, read_all_marks(batch_, context_, {items[i]}, interrupt_));
-        if (marks.front().has_earlier_pause) found.states[i] = ItemState::paused;
-      }
-      // A run joins the hold of its caller.
-      if (found.states[i] == ItemState::running && is_among(found.locks[i].holders, callers_))
-        found.states[i] = ItemState::pending;
-      if (found.states[i] == ItemState::running && schedule_.waits_for_others())
-        check_overdue(found.locks[i]);
-    }
-    schedule_.on_states(found.states, found.calls, BootClock::now());
-    if (found.pause) {
-      pause_ = found.pause;
-      schedule_.halt();
-    }
-    if (found.is_drained) drain();
-    const bool has_work = std::ranges::count(found.states, ItemState::pending) > 0;
-    if (!has_work) on_store_works();
-    idle_inspections_ = !has_work && !schedule_.is_first_pass() ? idle_inspections_ + 1 : 0;
-    if (idle_inspections_ > k_eager_inspections)
-      schedule_.put_off_next_pass(connection_->rest(context_.deadline(), interrupt_));
-    else
-      connection_->keep_to_budget(context_.deadline(), interrupt_);
-    return {};
-  }
-
-  // The request holds even if its sender cannot be read.
-  void drain() {
-    schedule_.halt();
-    const auto& [lock, key] = *drain_request_;
-    const auto request = context_.store->facets().markers->marker(lock, key, context_.deadline());
-    drained_by_ = request && *request ? (*request)->who : ProcessInfo();
-  }
-
-  // A request that stays expires, and concerns no other call.
-  void forget_drain_request() const {
-    const auto& [lock, key] = *drain_request_;
-    static_cast<void>(context_.store->facets().markers->clear_marker(lock, key, context_.deadline()));
+    has_started_ = true;
+    slots_.start(items);
   }
 
   // The work does not depend on a recount, so a failure only delays the counts.
   void recount() {
-    const Items items = schedule_.items_to_recount(BootClock::now());
+    const Items items = schedule_.begin_recount(BootClock::now());
     if (items.empty()) return schedule_.on_recount({}, BootClock::now());
-    keep_connection();
-    if (const auto marks = read_new_marks(batch_, context_, items, interrupt_)) {
-      schedule_.on_recount(done_flags(*marks), BootClock::now());
-      if (!schedule_.is_recounting())
-        schedule_.put_off_recount(connection_->rest(context_.deadline(), interrupt_));
-    } else {
-      connection_.reset();
-      if (is_raised(interrupt_)) return;
-      context_.explain(batch_.request.name, "cannot update its counts: " + marks.error().what);
-      schedule_.put_off_recount(BootClock::now());
-    }
-    // A worker that has become idle must not wait for the rest of a long recount.
-    wait({});
-  }
-
-  void check_overdue(const LockState& lock) {
-    if (settings_.overdue.value > Duration::zero() && !overdue_.found() &&
-        overdue_.check(context_, lock, Mode::exclusive))
-      schedule_.end_with_this_pass();
+    ask([this, items] { return read_new_marks(batch_, context_, items, interrupt_); },
+        [this](const Result<ItemMarks>& marks) {
+          if (marks && schedule_.is_recounting())
+            return schedule_.on_recount(done_flags(*marks), BootClock::now());
+          if (!marks && !is_raised(interrupt_))
+            context_.explain(name_, "cannot update its counts: " + marks.error().what);
+          schedule_.on_failed_request();
+          schedule_.put_off_recount(BootClock::now());
+        });
   }
 
   Instant show_progress() { return progress_.update(schedule_.counts(), schedule_.estimate()); }
 
+  // The terminal sends a signal to the commands too, so we have to hear of it before we hear of their end.
   void wait(Instant until) {
-    if (BootClock::now() >= idle_at_) connection_.reset();
-    if (connection_) until = std::min(until, idle_at_);
-    if (schedule_.has_read_marks()) until = std::min(until, show_progress());
-    workers_.wait(until, {[this] { schedule_.on_attempted(); },
-                          [this](std::string_view item, const ItemResult& result) { on_end(item, result); }});
+    if (schedule_.has_read_marks()) state_.update(schedule_);
+    if (has_started_ || !schedule_.is_first_pass()) until = std::min(until, show_progress());
+    enum : std::size_t { signals, suspension, guard, holds, tasks, messages, slots };
+    fds_ = {{run_.signals.fd(), POLLIN, 0},
+            {suspension_ ? suspension_->fd() : -1, POLLIN, 0},
+            {end_.stopped == StopCause::guard_gone ? -1 : run_.command->event_fd(), POLLIN, 0},
+            {holds_.fd(), POLLIN, 0},
+            {tasks_.fd(), POLLIN, 0},
+            messages_.wanted()};
+    slots_.add_descriptors(fds_);
+    poll_or_exit(fds_, poll_timeout(std::min({until, slots_.next_due(), held_.give_up_if_due()})));
+    if (fds_[signals].revents != 0) take_signals();
+    if (fds_[suspension].revents != 0) suspend();
+    if (fds_[guard].revents != 0 && run_.command->next_event().value_or(std::nullopt))
+      stop(StopCause::guard_gone);
+    slots_.serve(std::span(fds_).subspan(slots));
+    if (fds_[holds].revents != 0) take_hold_news();
+    if (fds_[tasks].revents != 0) tasks_.finish_tasks();
+    messages_.flush();
+  }
+
+  void take_signals() {
+    bool has_ended = false;
+    while (const auto signal = run_.signals.take()) {
+      const int number = static_cast<int>(signal->ssi_signo);
+      const bool ends_call = asks_batch_to_end(number, run_.plan.command.stop_signal);
+      if (ends_call && end_.asked_to_end == 0) end_.asked_to_end = number;
+      has_ended |= ends_call;
+      slots_.forward(*signal, ends_call);
+    }
+    if (!has_ended) return;
+    held_.on_signal();
+    abort();
+  }
+
+  void suspend() {
+    if (!lock_.lost) tell_of_suspension(context_, name_, slots_.safe_until());
+    obey_pending(SIGTSTP);
+  }
+
+  void take_hold_news() {
+    bool is_renewed = false;
+    for (HoldNews& news : holds_.take_news()) {
+      is_renewed |= std::holds_alternative<Confirmed>(news.event);
+      if (news.id == k_hold_of_call)
+        on_news_of_call(news);
+      else if (const HeldItem* const item = held_.on_news(news))
+        slots_.on_trouble(*item);
+    }
+    if (is_renewed) slots_.extend();
+  }
+
+  void on_news_of_call(const HoldNews& news) {
+    const bool stops = settings_.on_lost.value == OnLost::stop;
+    if (const auto* const confirmed = std::get_if<Confirmed>(&news.event)) {
+      lock_.lease.deadline = confirmed->deadline;
+      ++confirmations_;
+    } else if (const auto* const asked = std::get_if<StopAsked>(&news.event)) {
+      end_.record_stop_request(name_, asked->request);
+      stop(StopCause::forced);
+    } else if (const auto* const lost = std::get_if<Lost>(&news.event)) {
+      const bool is_stopping = end_.stop_request && end_.lost.empty();
+      const Warning warning = warn_of_ignored_loss(end_.record_loss(lock_, *lost));
+      if (!stops && !is_stopping) return call_.tell(warning.what, warning.hint);
+      held_.on_loss_of_call();
+      stop(StopCause::lost);
+    } else if (const auto* const trouble = std::get_if<Trouble>(&news.event)) {
+      const Warning warning =
+          warn_of_trouble(*trouble, stops ? describe_countdown("the command is stopped", slots_.safe_until())
+                                          : "trying again");
+      call_.tell(warning.what, warning.hint);
+    } else {
+      call_.tell(std::holds_alternative<Recovered>(news.event) ? k_recovered_text : k_reclaimed_text);
+    }
+  }
+
+  void stop(StopCause cause) {
+    if (end_.stopped == StopCause::none || cause == StopCause::guard_gone) end_.stopped = cause;
+    slots_.stop(StopCause::forced);
+    abort();
+  }
+
+  void abort() {
+    schedule_.abort();
+    eventfd_write(interrupted_.get(), 1);
   }
 
   void on_end(std::string_view item, const ItemResult& result) {
     schedule_.on_end(item, result.end, BootClock::now());
-    if (result.end == ItemEnd::refused)
-      add_refused(*result.error, 1);
-    else if (result.error)
-      on_error(*result.error);
-    else if (result.end != ItemEnd::untried)
-      on_store_works();
-    const auto other_mark = other_marks_.extract(item.data());
-    if (result.end == ItemEnd::failed)
-      state_.add_failure(batch_, schedule_, context_.store->describe(), item, result,
-                         other_mark ? other_mark.mapped() : 0);
-    if ((result.end == ItemEnd::changed || result.end == ItemEnd::missing) &&
-        (!first_changed_ || is_earlier_item(item, first_changed_->first)))
-      first_changed_ = {item, result.end};
-    if (result.end == ItemEnd::rewritten) rewritten_.push_back(item);
+    left_.note_end(item, result.end);
+    if (result.end == ItemEnd::failed) state_.add_failure(batch_, schedule_, store_, item, result);
   }
 
+  void on_failed_request(const Error& error) {
+    schedule_.on_failed_request();
+    if (!is_raised(interrupt_)) on_error(error);
+  }
+
+  // A refusal may be due to a password that is renewed late. It is not if the call's own lease is confirmed.
   void on_error(const Error& error) {
-    connection_.reset();
     const Instant now = BootClock::now();
+    if (!away_since_ || error.kind != ErrorKind::refused) confirmations_ = 0;
     const Instant since = away_since_.value_or(now);
     const WaitPolicy policy = wait_policy(settings_, since);
-    // A call that waits for others' items outlasts a short outage, as any waiter does.
-    const bool waits =
-        policy.waits_for_store || (!schedule_.is_first_pass() && now < since + policy.reconnect);
-    if (!waits || !is_transient(error.kind) || now >= policy.limit) {
-      if (!error_ || error.kind == ErrorKind::unmarked) error_ = error;
-      return schedule_.abort();
-    }
-    schedule_.put_off_requests(std::min(now + outage_pauses_.next(), policy.limit));
-    if (!std::exchange(away_since_, since) && policy.waits_for_store) tell(error.what, "waiting for it");
+    const Instant limit = std::max(since + policy.reconnect, policy.waits_for_store ? policy.limit : since);
+    const bool may_pass =
+        is_transient(error.kind) || (error.kind == ErrorKind::refused && has_leases_ && confirmations_ < 2);
+    if (!may_pass || now >= limit) return on_fatal_error(error);
+    schedule_.put_off_requests(std::min(now + outage_pauses_.next(), limit));
+    if (!std::exchange(away_since_, since) && policy.waits_for_store)
+      call_.tell(error.what, "waiting for it");
+  }
+
+  void on_fatal_error(const Error& error) {
+    if (!error_ || error.kind == ErrorKind::unmarked) error_ = error;
+    abort();
   }
 
   void on_store_works() {
     outage_pauses_.restart();
     if (std::exchange(away_since_, std::nullopt) && settings_.if_unavailable.value == IfUnavailable::wait)
-      tell("the store is back", {});
-  }
-
-  void tell(const std::string& what, const std::string& hint) const {
-    ProgressLine::erase(context_.say, batch_.request);
-    context_.tell(batch_.request.name, what, hint);
-  }
-
-  void tell_of_left_items(std::size_t left) const {
-    std::vector<std::string> causes;
-    std::string hint = "--dry-run shows which";
-    if (!rewritten_.empty()) {
-      const std::size_t others = rewritten_.size() - 1;
-      causes.push_back(quoted_item(rewritten_.front()) + " has changed during its command" +
-                       (others == 0 ? "" : ", like " + std::to_string(others) + " more"));
-      hint = "such a file gets no mark, so the next call runs its command again";
-    }
-    if (first_changed_) {
-      const auto& [item, end] = *first_changed_;
-      causes.push_back(quoted_item(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
-      hint = "list the files anew, and start klock each again";
-    }
-    if (drained_by_) {
-      const std::string reason = escape_text(drained_by_->message, 500);
-      causes.push_back("drained by " + describe_process(*drained_by_) +
-                       (reason.empty() ? "" : ": " + reason));
-      hint = "leave them to other calls, or start klock each again";
-    }
-    if (pause_) {
-      causes.push_back(describe_pause(*pause_));
-      hint = "after '" + context_.command("resume") + "', start klock each again";
-    }
-    if (refusal_) {
-      causes.push_back(refusal_->what +
-                       (refused_ == 1 ? "" : ", like " + std::to_string(refused_ - 1) + " more"));
-      hint = refusal_->hint.text;
-    }
-    if (schedule_.has_most_failures()) {
-      causes.push_back("--max-failures " + std::to_string(*batch_.request.max_failures) + " is reached");
-      hint = "mend what has failed, and start klock each again";
-    }
-    tell(std::to_string(left) + (left == 1 ? " item is left: " : " items are left: ") +
-             (causes.empty() ? "busy or paused" : join(causes, ", and ")),
-         hint);
+      call_.tell("the store is back");
   }
 
   int refuse_missing_files() const {
     const Error error{ErrorKind::no_file,
                       "no listed file exists, such as " + quoted_item(batch_.items.front()),
                       "with --changed, list each file by its path from the working directory"};
-    state_.set_refusal(about(batch_.request.name, error, {}));
-    return context_.fail(batch_.request.name, error);
+    state_.set_refusal(about(name_, error, {}));
+    return context_.fail(name_, error);
   }
 
   ExitResult conclude() const {
-    if (signal_ != 0) return interruption(signal_);
-    if (error_) return {context_.fail(batch_.request.name, *error_)};
+    if (end_.asked_to_end != 0) return interruption(end_.asked_to_end);
+    if (end_.stopped != StopCause::none) return interruption(SIGTERM);
+    if (error_) return {context_.fail(name_, *error_)};
     const ItemCounts counts = schedule_.counts();
-    if (refusal_) {
-      tell_of_left_items(std::max(counts.left, refused_));
+    if (left_.refusal) {
+      left_.tell(batch_, context_, std::max(counts.left, left_.refused), schedule_.has_most_failures());
       if (counts.failed_here == 0) state_.drop_result();
       return {k_exit_refused};
     }
-    if (batch_.are_all_files_missing() && !is_list_known_ && counts.done == 0 && !pause_ && !drained_by_)
+    if (batch_.are_all_files_missing() && !is_list_known_ && counts.done == 0 && !left_.pause &&
+        !left_.drained_by)
       return {refuse_missing_files()};
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
     // -E 0 says that left items are no news. But work that was done and has no mark will be repeated.
     const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
-                       schedule_.has_most_failures() || !rewritten_.empty();
-    if (counts.left > 0 && tells) tell_of_left_items(counts.left);
+                       schedule_.has_most_failures() || !left_.rewritten.empty();
+    if (counts.left > 0 && tells) left_.tell(batch_, context_, counts.left, schedule_.has_most_failures());
     return {counts.failed_here > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
   }
 
+  Run& run_;
   const Batch& batch_;
-  const Context context_;
-  const Settings& settings_ = context_.settings;
-  SignalReader& signals_;
+  CallGuard& guard_;
   CallState& state_;
-  const Interrupt interrupt_{signals_.fd()};
-  const int item_signal_ = stop_signal(settings_).value_or(SIGTERM);  // the call's plan has checked it
-  const std::vector<Token> callers_ = ancestor_tokens();
-  Schedule schedule_{batch_.items, batch_.request.parallel, settings_.wait.value,
-                     batch_.request.max_failures};
-  Workers workers_{batch_, context_, signals_};
-  ProgressLine progress_{context_.say, batch_.request};
+  const Context& context_ = run_.context();
+  const Settings& settings_ = context_.settings;
+  const std::string& name_ = batch_.request.name;
+  const std::string store_ = context_.store->describe();
+  const bool has_leases_ = context_.store->capabilities().leases;
+  HeldLock& lock_ = run_.locks->first();
+  const std::string id_ = lock_.lease.joined ? lock_.lease.joined_id : run_.plan.claims.front().token.id();
+  const MarkerName drain_request_ = drain_request(batch_.names.batch(), run_.plan.claims.front().token.id());
+  const Fd interrupted_{eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)};
+  const Interrupt interrupt_{interrupted_.get()};  // is raised when the call is to end early
 
-  std::optional<MarkerName> drain_request_ = drain_request(batch_.names.batch(), batch_.id);
-  std::optional<KeptConnection> connection_;
-  Instant idle_at_{};
+  Schedule schedule_{batch_.items, guard_.limits()};
+  ProgressLine progress_{context_.say, batch_.request};
+  PendingMessages messages_{context_, SIZE_MAX};  // no item starts while there are any
+  TaskPool tasks_;
+  PipelinedHolds holds_{context_, batch_.store_access,
+                        [this](const auto& fds) { run_.command->keep_open(fds); }};
+  const Call call_{run_,
+                   batch_,
+                   context_,
+                   guard_,
+                   holds_,
+                   tasks_,
+                   messages_,
+                   run_.locks->descriptors(),
+                   settings_.sync.value ? std::make_shared<DiskFlush>() : nullptr,
+                   [this](std::string_view item) { schedule_.on_success(item, BootClock::now()); },
+                   [this](std::string_view item, const ItemResult& result) { on_end(item, result); },
+                   [this](std::string_view item) { schedule_.on_returned(item); },
+                   [this](const Error& error) { on_fatal_error(error); }};
+  HeldItems held_{call_};
+  Slots slots_{call_, held_, guard_.limits().parallel, [this](auto took) { schedule_.on_command_end(took); }};
+  std::optional<Suspension> suspension_;
+  std::vector<pollfd> fds_;
+
   int idle_inspections_ = 0;
+  Instant next_drain_read_{};
+  Backoff drain_pauses_{std::chrono::seconds(1), std::chrono::seconds(30)};
   std::optional<Instant> away_since_;
   Backoff outage_pauses_ = k_outage_pauses;
-  bool can_mark_ = false;
+  std::size_t confirmations_ = 0;  // of the call's lease, since the store has begun to refuse
   bool can_extend_ = true;
-  bool is_list_known_ = false;                       // an inspected item had a mark, or was running
-  std::map<const char*, std::int64_t> other_marks_;  // of the inspected items: see ItemFailure::mark_ms
+  bool has_started_ = false;
+  bool is_list_known_ = false;            // an item had a mark, or was running
   std::set<const char*> earlier_paused_;  // the items with ItemMark::has_earlier_pause at the start
-  std::optional<std::pair<std::string_view, ItemEnd>> first_changed_;  // or missing
-  Items rewritten_;
-  std::optional<Error> refusal_;  // of the first item that is marked in another state directory
-  std::size_t refused_ = 0;
 
   // Why the call ends early, in the order of precedence.
-  int signal_ = 0;
+  CommandOutcome end_;
   std::optional<Error> error_;
   Overdue overdue_;
-  std::optional<Pause> pause_;
-  std::optional<ProcessInfo> drained_by_;
+  LeftItems left_;
 };
 
 }  // namespace
 
-int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals,
-                   CallState& state) {
-  set_command_line("klock-dispatcher");
-  auto reader = signals.reopen();
-  if (!reader) return report_failure(context.say, batch.request.name, {}, reader.error());
-  const ExitResult end = Dispatcher(batch, context, *reader, state).run();
-  if (end.die_of != 0) die_of(end.die_of);
-  return end.status;
+// The commands run under NAME, but the variables of a single hold are those of their item.
+void begin_call(Run& run) {
+  for (const std::string& variable : begin_work(run)) {
+    const std::string name = variable.substr(0, variable.find('='));
+    if (name == "KLOCK_HELD" || name == "KLOCK_PLACES")
+      setenv(name.c_str(), variable.c_str() + name.size() + 1, 1);
+    else
+      unsetenv(name.c_str());
+  }
+  unsetenv("KLOCK_ITEM");
+}
+
+Result<Dispatched> dispatch_items(Run& run, const Batch& batch, CallGuard& guard, CallState& state) {
+  KLOCK_TRY(tasks, TaskPool::open());
+  return Dispatcher(run, batch, guard, state, std::move(tasks)).run();
 }
 
 }  // namespace klock

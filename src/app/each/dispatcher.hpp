@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: MIT
-// The process that takes the place of the command in the shared run of `klock each`. It performs the steps of
-// a Schedule: it reads the store, and hands items to its workers. It holds no lock, and starts no command.
+// The event loop of a call of `klock each`, which takes the place of the command in the shared run of NAME.
+// It performs the steps of a Schedule. Whatever may block is left to other threads.
 #pragma once
 
-#include "app/each/batch.hpp"
+#include "app/each/call_guard.hpp"
 #include "app/each/call_state.hpp"
-#include "supervise/signals.hpp"
 
 namespace klock {
 
-// For CommandOptions::function. Blocks until all workers have ended, and returns the status of klock-each(1),
-// with 75 in place of -E. After an ending signal the process may die of that signal instead.
-int dispatch_items(const Batch& batch, const Context& context, const SignalReader& signals, CallState& state);
+// Call it once the lock is held, and before any thread starts: it changes the environment.
+void begin_call(Run& run);
+
+struct Dispatched {
+  CommandOutcome outcome;    // has the status of klock-each(1), with 75 in place of -E
+  bool lacks_marks = false;  // an item has succeeded, and has no mark
+};
+// Blocks until all commands have ended, and all items are released. Errors: system; nothing has started then.
+Result<Dispatched> dispatch_items(Run& run, const Batch& batch, CallGuard& guard, CallState& state);
 
 }  // namespace klock

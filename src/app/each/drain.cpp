@@ -99,8 +99,8 @@ class Drain {
 
   Status ask_one(const Holder& call) const {
     const Once request{drain_request(batch_, call.id).key, k_drain_request_life};
-    return markers_of(call).add_marker({.lock = batch_, .token = {}, .once = request, .who = self_}, {},
-                                       context_.deadline(), {});
+    const Claim claim{.lock = batch_, .token = {}, .once = request, .who = self_};
+    return markers_of(call).add_markers({{claim}}, context_.deadline(), {});
   }
 
   // A store that has forgotten a hold has forgotten the request too, and the hold may be back before any

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/item_marks.hpp"
 
-#include "app/each/item_run.hpp"
 #include "app/marks/other_marks.hpp"
 #include "util/text/url_secrets.hpp"
 
@@ -19,9 +18,11 @@ struct MarkerQuery {
     names.push_back({std::move(lock), std::move(key)});
     owners.push_back(owner);
   }
-  Result<BriefMarkers> read(const Context& context, Interrupt interrupt) const {
+  Result<BriefMarkers> read(const Batch& batch, const Context& context, Interrupt interrupt) const {
+    if (names.empty()) return BriefMarkers();
+    const StoreTurn turn(batch.store_access, context);
     KLOCK_TRY(store, context.store->markers());
-    return names.empty() ? BriefMarkers() : store->read_markers(names, context.deadline(), interrupt);
+    return store->read_markers(names, turn.deadline(), interrupt);
   }
 };
 
@@ -32,7 +33,7 @@ Result<ItemMarks> read_new_marks_and(const std::optional<MarkerName>& more, cons
   MarkerQuery query;
   for (std::size_t i = 0; i < items.size(); ++i) query.add(i, batch.names.lock_of(items[i]), batch.round);
   if (more) query.add(items.size(), more->lock, more->key);
-  KLOCK_TRY(found, query.read(context, interrupt));
+  KLOCK_TRY(found, query.read(batch, context, interrupt));
   ItemMarks marks(found.size());
   for (std::size_t i = 0; i < found.size(); ++i)
     if (found[i])
@@ -64,16 +65,35 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
   std::vector<LockName> locks;
   for (const std::string_view item : items) locks.push_back(batch.names.lock_of(item));
   locks.push_back(batch.names.batch());
-  auto states = context.store->inspect_each(locks, context.deadline(), interrupt);
+  const StoreTurn turn(batch.store_access, context);
+  auto states = context.store->inspect_each(locks, turn.deadline(), interrupt);
   if (!states && states.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     KLOCK_TRY(markers, context.store->markers());
-    KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, context.deadline()));
+    KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, turn.deadline()));
     return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
   KLOCK_CHECK(states);
   const LockState name = std::move(states->back());
   states->pop_back();
-  return Inspection{{}, *std::move(states), name.pause, name.holders.size()};
+  return Inspection{{}, *std::move(states), name.pause, name.holders};
+}
+
+Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt) {
+  const Setting<Duration>& keep = context.settings.once_ttl;
+  if (!batch.request.round || keep.given()) return {};
+  std::vector<MarkerName> names;
+  for (const ItemMark& mark : marks)
+    if (mark.is_done) names.push_back(*mark.name);
+  const StoreTurn turn(batch.store_access, context);
+  KLOCK_TRY(store, context.store->markers());
+  return names.empty() ? Status() : store->extend_markers(names, keep.value, turn.deadline(), interrupt);
+}
+
+// The request holds even if its sender cannot be read.
+ProcessInfo sender_of(const MarkerName& request, const Batch& batch, const Context& context) {
+  const StoreTurn turn(batch.store_access, context);
+  const auto marker = context.store->facets().markers->marker(request.lock, request.key, turn.deadline());
+  return marker && *marker ? (*marker)->who : ProcessInfo();
 }
 
 }  // namespace
@@ -102,7 +122,7 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
       earlier.add(i, lock, k_pause_key);
     }
   }
-  KLOCK_TRY(found, earlier.read(context, interrupt));
+  KLOCK_TRY(found, earlier.read(batch, context, interrupt));
   MarkerQuery starts;
   for (std::size_t k = 0; k < found.size(); ++k) {
     if (!found[k]) continue;
@@ -114,7 +134,7 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
       starts.add(i, batch.names.lock_of(items[i]), batch.key_of_start());
     }
   }
-  KLOCK_TRY(started, starts.read(context, interrupt));
+  KLOCK_TRY(started, starts.read(batch, context, interrupt));
   for (std::size_t k = 0; k < started.size(); ++k)
     if (started[k]) marks[starts.owners[k]].is_done = false;
   return marks;
@@ -125,7 +145,8 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
                                  Interrupt interrupt, const std::optional<MarkerName>& drain_request) {
   KLOCK_TRY(inspection, inspect_locks(batch, context, items, interrupt));
   KLOCK_TRY(marks, read_new_marks_and(drain_request, batch, context, items, interrupt));
-  inspection.is_drained = drain_request && marks.back().is_done;
+  if (drain_request && marks.back().is_done)
+    inspection.drained_by = sender_of(*drain_request, batch, context);
   for (std::size_t i = 0; i < items.size(); ++i) {
     const LockState& lock = inspection.locks[i];
     const FileState* const file = batch.file_of(items[i]);
@@ -141,16 +162,6 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
   return inspection;
 }
 
-Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt) {
-  const Setting<Duration>& keep = context.settings.once_ttl;
-  if (!batch.request.round || keep.given()) return {};
-  std::vector<MarkerName> names;
-  for (const ItemMark& mark : marks)
-    if (mark.is_done) names.push_back(*mark.name);
-  KLOCK_TRY(store, context.store->markers());
-  return names.empty() ? Status() : store->extend_markers(names, keep.value, context.deadline(), interrupt);
-}
-
 RefusedItems find_refused_items(const Batch& batch, const Context& context, const Items& items,
                                 const ItemMarks& own) {
   RefusedItems refused;
@@ -158,7 +169,10 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
   MarkerQuery query;
   for (std::size_t i = 0; i < items.size(); ++i)
     if (own.empty() || !own[i].is_done) add_all_names(query, i, batch, items[i]);
-  for (const OtherMarks& place : read_other_marks(context, batch.request.name, query.names))
+  std::optional<StoreTurn> turn(std::in_place, batch.store_access, context);
+  const std::vector<OtherMarks> places = read_other_marks(context, batch.request.name, query.names);
+  turn.reset();
+  for (const OtherMarks& place : places)
     for (std::size_t k = 0; k < query.names.size(); ++k) {
       const std::size_t i = query.owners[k];
       // With --changed, a mark under the round may be for another version.
@@ -171,11 +185,22 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
   return refused;
 }
 
+Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
+                                         bool extends, Interrupt interrupt) {
+  KLOCK_TRY(marks, read_all_marks(batch, context, items, interrupt));
+  MarksAtStart found{std::move(marks)};
+  if (extends) found.extended = extend_marks(batch, context, found.marks, interrupt);
+  if (!found.extended && found.extended.error().kind == ErrorKind::unreachable)
+    return Unexpected(found.extended.error());
+  found.refused = find_refused_items(batch, context, items, found.marks);
+  return found;
+}
+
 // The count comes from a read, because a removal that is repeated after a lost reply finds nothing.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items) {
   MarkerQuery all;
   for (std::size_t i = 0; i < items.size(); ++i) add_all_names(all, i, batch, items[i]);
-  KLOCK_TRY(found, all.read(context, {}));
+  KLOCK_TRY(found, all.read(batch, context, {}));
   std::vector<MarkerName> stored;
   std::vector<bool> has_mark(items.size());
   for (std::size_t k = 0; k < found.size(); ++k)

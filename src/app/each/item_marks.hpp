@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // What the store knows of the items of a batch. `items` are at most k_items_per_request, and each request may
 // take --store-timeout. Looking at the file of a marked item blocks for as long as the file system does.
-// Errors: the store's.
+// Any thread may call these functions; see StoreTurn. Errors: the store's.
 #pragma once
 
 #include "app/each/batch.hpp"
@@ -27,20 +27,17 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
                                  Interrupt interrupt);
 
 struct Inspection {
-  std::vector<ItemState> states;          // one for each item
-  std::vector<LockState> locks;           // likewise; all are free for a user who may not inspect locks
-  std::optional<Pause> pause;             // of NAME
-  std::optional<std::size_t> calls = {};  // how many hold NAME; nullopt for such a user
-  bool is_drained = false;
+  std::vector<ItemState> states;  // one for each item
+  std::vector<LockState> locks;   // likewise; all are free for a user who may not inspect locks
+  std::optional<Pause> pause;     // of NAME
+  std::optional<std::vector<Holder>> calls = {};  // the holders of NAME; nullopt for such a user
+  std::optional<ProcessInfo> drained_by = {};
   ItemMarks marks = {};  // one for each item
 };
 
 // Reads the locks, and then the new marks in one request with `drain_request`.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
-
-// Extends those of `marks` that are done, if they are of a round without --once-ttl.
-Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt);
 
 struct RefusedItems {
   std::set<std::size_t> positions;  // in `items`
@@ -50,6 +47,16 @@ struct RefusedItems {
 // done by their `own` marks. `own` may be empty.
 RefusedItems find_refused_items(const Batch& batch, const Context& context, const Items& items,
                                 const ItemMarks& own = {});
+
+struct MarksAtStart {
+  ItemMarks marks;
+  RefusedItems refused = {};
+  Status extended = {};
+};
+// Calls read_all_marks() and find_refused_items(). With `extends`, also extends the marks that are done, if
+// they are of a round without --once-ttl.
+Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
+                                         bool extends, Interrupt interrupt);
 
 // Removes the marks of `items`, also those of earlier releases, and returns how many items had one.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);

@@ -24,7 +24,7 @@ class ProgressLine {
   // Shows `counts` and the time to go, if a new line is due, and the counts have changed or the time has come
   // or lapsed. Returns when to call again at the latest.
   Instant update(const ItemCounts& counts, const std::optional<Estimate>& estimate);
-  // Makes room for a message, if the line is redrawn in place. Any process of the call may use it.
+  // Makes room for a message, if the line is redrawn in place.
   static void erase(const Messenger& say, const EachRequest& request);
 
  private:

@@ -2,7 +2,6 @@
 #include "app/each/whole_list.hpp"
 
 #include "app/each/item_marks.hpp"
-#include "app/each/item_run.hpp"
 #include "output/dry_run_report.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
@@ -57,7 +56,7 @@ std::string pasteable_word(const std::string& word) {
 std::string pasteable_command(const Batch& batch, std::string_view item) {
   const EachRequest& request = batch.request;
   if (request.command.empty() && !request.shell_command) return {};
-  auto argv = batch.command_of(item);
+  auto argv = batch.command_of({item});
   if (!argv) return "# " + argv.error().what;
   std::ranges::transform(*argv, argv->begin(), pasteable_word);
   return (batch.line.names_variable() ? "KLOCK_ITEM=" + pasteable_word(std::string(item)) + ' ' : "") +

@@ -56,9 +56,11 @@ Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view sh
   if (request.placeholder) line.texts_ = {*request.placeholder};
   if (const auto& text = request.shell_command) {
     line.is_item_the_string_ = *text == line.texts_.front();
-    line.add_word(*text, is_posix_shell(shell) ? Reader::posix_shell : Reader::other_shell);
+    const Reader reader = is_posix_shell(shell) ? Reader::posix_shell : Reader::other_shell;
+    line.add_word(*text, reader);
     if (line.names_variable() && !request.placeholder) line.words_.front().placeholders.clear();
     KLOCK_CHECK(line.check_habits(request));
+    KLOCK_CHECK(line.check_for_several(request, std::array{reader}));
     if (!is_posix_shell(shell) && text->find("$1") != text->npos && !line.names_variable() &&
         !line.has_placeholder(any_placeholder))
       return failure(ErrorKind::usage, std::string(shell) + " does not get the item as $1",
@@ -71,7 +73,18 @@ Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view sh
   for (std::size_t i = 0; i < request.command.size(); ++i) line.add_word(words[i], readers[i]);
   KLOCK_CHECK(line.check_habits(request));
   if (!line.has_placeholder(any_placeholder)) line.add_word(words.back(), readers.back());
+  KLOCK_CHECK(line.check_for_several(request, readers));
+  if (request.max_args > 1) line.add_name_of_script(readers);
   return line;
+}
+
+// The word after a script is its $0, which would swallow an item.
+void ItemLine::add_name_of_script(std::span<const Reader> readers) {
+  for (std::size_t i = 1; i < words_.size(); ++i)
+    if (readers[i - 1] == Reader::posix_shell && !words_[i].placeholders.empty()) {
+      words_.insert(words_.begin() + static_cast<std::ptrdiff_t>(i), Word{"sh", {}});
+      return;
+    }
 }
 
 // A script that is only the placeholder is meant to run the item.
@@ -135,6 +148,34 @@ Status ItemLine::check_habits(const EachRequest& request) const {
   return {};
 }
 
+// Refuses a line that would not do its work for each of several items. `readers` are those of the words.
+Status ItemLine::check_for_several(const EachRequest& request, std::span<const Reader> readers) const {
+  if (request.max_args == 1) return {};
+  const auto refuse = [](const std::string& what, const std::string& hint) {
+    return failure(ErrorKind::usage, "with --max-args above 1, " + what, hint + ", or leave out --max-args");
+  };
+  if (request.output_dir) return refuse("the items of a command have no output of their own", "use --output");
+  for (std::size_t i = 0; i < words_.size(); ++i) {
+    const auto& [text, placeholders] = words_[i];
+    const bool is_script = readers[i] == Reader::posix_shell || readers[i] == Reader::other_shell;
+    if (is_script &&
+        (!placeholders.empty() || text.find("KLOCK_ITEM") != text.npos || readers[i] == Reader::other_shell ||
+         (text.find("$@") == text.npos && text.find("${@") == text.npos)))
+      return refuse(R"(the script must be for a POSIX shell, and take its items only as "$@")",
+                    R"(write it as in 'for item in "$@"; do ...; done')");
+    if (!placeholders.empty() && text != texts_.front())
+      return refuse("only a word that is exactly " + texts_.front() + " can stand for the items",
+                    "let the command go through its arguments");
+  }
+  return {};
+}
+
+std::size_t ItemLine::uses_of_item() const {
+  const auto count = std::ranges::count(words_, texts_.front(), &Word::text);
+  return std::max<std::size_t>(static_cast<std::size_t>(count),
+                               1);  // the string of -c gets them as arguments
+}
+
 Status ItemLine::check(std::string_view item) const {
   if (!has_placeholder([](const Placeholder& one) { return one.quoting == Quoting::unknown; }) ||
       is_plain_text(item))
@@ -145,9 +186,14 @@ Status ItemLine::check(std::string_view item) const {
       "only letters, digits and _./:=@%+,- can stand there; use -c with \"$1\", and quote that yourself");
 }
 
-std::vector<std::string> ItemLine::words_for(std::string_view item) const {
+std::vector<std::string> ItemLine::words_for(const std::vector<std::string_view>& items) const {
   std::vector<std::string> words;
+  const std::string_view item = items.front();
   for (const auto& [text, placeholders] : words_) {
+    if (items.size() > 1 && !placeholders.empty()) {
+      words.insert(words.end(), items.begin(), items.end());
+      continue;
+    }
     std::string& word = words.emplace_back();
     std::size_t copied = 0;
     for (const Placeholder& placeholder : placeholders) {

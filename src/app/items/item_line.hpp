@@ -17,8 +17,11 @@ class ItemLine {
 
   // Errors: bad_input, if a shell might take a part of `item` for code.
   Status check(std::string_view item) const;
-  // The words of the command, or only the string of -c. Run them only if check() has succeeded.
-  std::vector<std::string> words_for(std::string_view item) const;
+  // The words of the command, or only the string of -c. Run them only if check() has succeeded. There are
+  // several `items` only with --max-args.
+  std::vector<std::string> words_for(const std::vector<std::string_view>& items) const;
+  // How often those words have each item, with --max-args.
+  std::size_t uses_of_item() const;
   bool is_item_the_string() const { return is_item_the_string_; }  // of -c
   bool names_variable() const;                                     // KLOCK_ITEM
 
@@ -29,7 +32,9 @@ class ItemLine {
   };
 
   void add_word(const std::string& text, Reader reader);
+  void add_name_of_script(std::span<const Reader> readers);
   bool has_placeholder(bool (*test)(const Placeholder&)) const;
+  Status check_for_several(const EachRequest& request, std::span<const Reader> readers) const;
   Status check_habits(const EachRequest& request) const;
 
   std::vector<std::string> texts_;  // of the placeholders; the first stands for the whole item

@@ -14,7 +14,7 @@ namespace klock {
 Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
                                               const std::optional<std::string>& key);
 
-// Whether the holder of `state` seems to be a worker: its lock is no job, and a call on its host holds the
+// Whether the holder of `state` seems to run an item: its lock is no job, and a call on its host holds the
 // text before one of the colons. False if the store does not tell.
 bool is_item_of_call(const Context& context, const LockState& state);
 

@@ -3,6 +3,7 @@
 
 #include "util/files/descriptors.hpp"
 #include "util/files/same_inode.hpp"
+#include "util/files/umask.hpp"
 #include "util/text/join.hpp"
 #include "util/text/unicode.hpp"
 
@@ -48,8 +49,9 @@ std::string without_overwritten_parts(std::string_view text) {
 Result<OutputFile> OutputFile::open(const std::string& path) {
   constexpr int k_flags = O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
   const auto standard = standard_descriptor(path);
-  Fd opened(standard ? fcntl(*standard, F_DUPFD_CLOEXEC, 0)
-                     : ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | k_flags, 0666));
+  Fd opened(standard ? fcntl(*standard, F_DUPFD_CLOEXEC, 0) : with_umask([&] {
+    return ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | k_flags, 0666);
+  }));
   OutputFile file;
   if (opened) file.writer_ = above_stdio(std::move(opened));
   if (!file.writer_ || (!standard && fcntl(file.fd(), F_SETFL, O_APPEND) != 0))

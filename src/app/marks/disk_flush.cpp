@@ -11,7 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
+#include <atomic>
 #include <cstring>
 
 namespace klock {
@@ -23,8 +25,8 @@ constexpr Duration k_time_for_other_disks = std::chrono::seconds(30);
 MountPoint mount_point_above(const std::vector<MountPoint>& mounts, const std::string& path) {
   MountPoint found{.is_disk = true};
   for (const MountPoint& mount : mounts)
-    if (mount.path.size() > found.path.size() &&
-        (mount.path == "/" || (path + '/').starts_with(mount.path + '/')))
+    if (mount.path.size() > found.path.size() && path.starts_with(mount.path) &&
+        (mount.path == "/" || path[mount.path.size()] == '/' || path == mount.path))
       found = mount;
   return found;
 }
@@ -68,43 +70,97 @@ struct BackgroundFlush {
 
 }  // namespace
 
+struct DiskFlush::Disk {
+  std::string path;
+  Fd directory;
+  std::atomic<std::size_t> errors = 0;
+  std::atomic<int> last_error = 0;
+};
+
+// The MountPoint::source; nullopt if the path is not on a disk.
+std::optional<std::string> DiskFlush::disk_of(const std::string& path) {
+  const Locked locked(mutex_);
+  MountPoint mount = mount_point_above(mounts_, path);
+  return mount.is_disk ? std::optional(std::move(mount.source)) : std::nullopt;
+}
+
 // Returns "" for a path that is missing, or not on a disk.
-std::string DiskFlush::real_path_on_disk(const std::string& path) const {
-  if (!mount_point_above(mounts_, absolute_path(path)).is_disk) return {};
+std::string DiskFlush::real_path_on_disk(const std::string& path) {
+  if (!disk_of(absolute_path(path))) return {};
   const std::string real = real_path(path);
-  return real.starts_with('/') && mount_point_above(mounts_, real).is_disk ? real : "";
+  return real.starts_with('/') && disk_of(real) ? real : "";
 }
 
-void DiskFlush::watch_directory(const std::string& path) {
+void DiskFlush::watch_directory(const std::string& path, Watches& watches) {
   const std::string real = real_path_on_disk(path);
-  if (Fd directory(open(real.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)); directory)
-    watched_.try_emplace(mount_point_above(mounts_, real).source, Watched{real, std::move(directory)});
+  Fd directory(real.empty() ? -1 : open(real.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory) return;
+  const std::string source = disk_of(real).value_or("");
+  const Locked locked(mutex_);
+  std::shared_ptr<Disk> disk = watched_[source].lock();
+  if (!disk) watched_[source] = disk = std::shared_ptr<Disk>(new Disk{real, std::move(directory)});
+  if (std::ranges::count(watches, disk, &Watch::disk) == 0) watches.push_back({disk, disk->errors});
 }
 
-void DiskFlush::watch_file(const std::string& path) {
+void DiskFlush::watch_file(const std::string& path, Watches& watches) {
   const std::string real = real_path_on_disk(path);
-  if (!real.empty()) watch_directory(real.substr(0, real.rfind('/') + 1));
+  if (!real.empty()) watch_directory(real.substr(0, real.rfind('/') + 1), watches);
 }
 
-Status DiskFlush::run(const std::function<void(const std::string&)>& on_slow) const {
+DiskFlush::Watches DiskFlush::watch_work(const std::optional<std::string>& output) {
+  Watches watches;
+  watch_directory(".", watches);
+  if (output) watch_file(*output, watches);
+  return watches;
+}
+
+DiskFlush::Watches DiskFlush::anew(Watches watches) {
+  for (Watch& watch : watches) watch.earlier_errors = watch.disk->errors;
+  return watches;
+}
+
+std::vector<std::string> DiskFlush::run() {
+  // The work may have mounted a disk.
+  const std::vector<MountPoint> mounts = mount_points();
+  std::map<std::string, std::shared_ptr<Disk>> watched;
+  Locked locked(mutex_);
+  mounts_ = mounts;
+  for (const auto& [source, disk] : watched_)
+    if (auto open = disk.lock()) watched.emplace(source, std::move(open));
+  locked.unlock();
+
   std::map<std::string, std::vector<std::string>> others;
-  // The work may have mounted a disk. The overlay of a container is on a disk that has its own entry.
-  for (const MountPoint& mount : mount_points())
-    if (mount.is_disk && !mount.is_read_only && !watched_.contains(mount.source) &&
+  // The overlay of a container is on a disk that has its own entry.
+  for (const MountPoint& mount : mounts)
+    if (mount.is_disk && !mount.is_read_only && !watched.contains(mount.source) &&
         (mount.type != "overlay" || mount.path == "/"))
       others[mount.source].push_back(mount.path);
   const Instant limit = BootClock::now() + k_time_for_other_disks;
   std::vector<BackgroundFlush> flushes;
   for (const auto& [source, places] : others) flushes.emplace_back(places);
-  Status flushed;
-  for (const auto& [source, watched] : watched_)
-    if (syncfs(watched.directory.get()) != 0)
-      flushed = failure(ErrorKind::unmarked,
-                        "cannot flush the file system of " + watched.path + ": " + std::strerror(errno),
-                        "files of the command may be lost, so no mark is set; check that disk");
+  for (const auto& [source, disk] : watched)
+    if (syncfs(disk->directory.get()) != 0) {
+      disk->last_error = errno;
+      ++disk->errors;
+    }
+  std::vector<std::string> slow;
   for (const BackgroundFlush& flush : flushes)
-    if (!flush.ends_by(limit)) on_slow(flush.mount_point);
-  return flushed;
+    if (!flush.ends_by(limit)) slow.push_back(flush.mount_point);
+  return slow;
+}
+
+Status DiskFlush::check(const Watches& watches) {
+  for (const auto& [disk, earlier_errors] : watches)
+    if (disk->errors != earlier_errors)
+      return failure(ErrorKind::unmarked,
+                     "cannot flush the file system of " + disk->path + ": " + std::strerror(disk->last_error),
+                     "files of the command may be lost, so no mark is set; check that disk");
+  return {};
+}
+
+Warning warn_of_slow_disk(const std::string& mount_point) {
+  return {"warning: the file system at " + mount_point + " is still not flushed",
+          "klock goes on without it; check that disk"};
 }
 
 }  // namespace klock

@@ -4,9 +4,11 @@
 // are never touched.
 #pragma once
 
+#include "app/stop/unstoppable.hpp"
 #include "proc/mounts.hpp"
 #include "util/fd.hpp"
 #include "util/result.hpp"
+#include "util/threads/mutex.hpp"
 
 #include <functional>
 #include <map>
@@ -15,29 +17,42 @@
 
 namespace klock {
 
+// Thread-safe.
 class DiskFlush {
  public:
-  // These two name a file system whose errors count. Call them before the work if possible: the kernel
-  // reports an error that another process has seen only to descriptors that were open by then. The object
-  // keeps the directory open, or that of the file. A path that cannot be opened is left out. Only a disk
-  // makes them block.
-  void watch_directory(const std::string& path);
-  void watch_file(const std::string& path);
+  struct Disk;
+  // A file system whose errors count for some work, from the time at which the watch was made.
+  struct Watch {
+    std::shared_ptr<Disk> disk;
+    std::size_t earlier_errors = 0;
+  };
+  using Watches = std::vector<Watch>;
 
-  // Blocks for as long as the watched file systems take, and for the others 30 seconds at most. Calls
-  // `on_slow` with the mount point of each that has not finished by then. Errors: unmarked.
-  Status run(const std::function<void(const std::string& mount_point)>& on_slow) const;
+  // Call these before the work if possible: the kernel reports an error that another process has seen only to
+  // descriptors that were open by then. A watch keeps a directory of its file system open. A path that cannot
+  // be opened is left out. Only a disk makes them block.
+  void watch_directory(const std::string& path, Watches& watches);
+  void watch_file(const std::string& path, Watches& watches);
+  // For the working directory, and the file of --output.
+  Watches watch_work(const std::optional<std::string>& output);
+  // The same file systems, for work that begins now. Does not block.
+  static Watches anew(Watches watches);
+
+  // Blocks for as long as the watched file systems take, and for the others 30 seconds at most. Returns the
+  // mount points of those that have not finished by then.
+  std::vector<std::string> run();
+  // After run(). Errors: unmarked.
+  static Status check(const Watches& watches);
 
  private:
-  struct Watched {
-    std::string path;
-    Fd directory;
-  };
+  std::optional<std::string> disk_of(const std::string& path);
+  std::string real_path_on_disk(const std::string& path);
 
-  std::string real_path_on_disk(const std::string& path) const;
-
-  const std::vector<MountPoint> mounts_ = mount_points();
-  std::map<std::string, Watched> watched_;  // by MountPoint::source
+  Mutex mutex_;
+  std::vector<MountPoint> mounts_ KLOCK_GUARDED_BY(mutex_) = mount_points();
+  std::map<std::string, std::weak_ptr<Disk>> watched_ KLOCK_GUARDED_BY(mutex_);  // by MountPoint::source
 };
+
+Warning warn_of_slow_disk(const std::string& mount_point);
 
 }  // namespace klock

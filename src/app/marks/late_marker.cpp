@@ -29,18 +29,18 @@ MarkerPatience::MarkerPatience(const Settings& settings, Instant lease_end, bool
     : limit_(BootClock::now() + std::max(k_least_patience, settings.wait.value.value_or(Duration()))),
       after_signal_(lease_end) {
   if (settings.if_unavailable.value == IfUnavailable::wait && !settings.wait.value) limit_ = k_never;
-  if (is_signalled) limit_ = std::min(limit_, std::exchange(after_signal_, {}));
+  if (is_signalled) on_signal();
 }
 
 bool MarkerPatience::take_signals(SignalReader& signals) {
   bool has_come = false;
   while (const auto signal = signals.take()) has_come |= ends_waiting(static_cast<int>(signal->ssi_signo));
-  if (has_come) limit_ = std::min(limit_, std::exchange(after_signal_, {}));
+  if (has_come) on_signal();
   return has_come;
 }
 
-Status write_late_marker(LockStore& store, const Claim& claim, const std::string& note,
-                         MarkerPatience& patience, Instant least, SignalReader& signals) {
+Status write_late_marker(LockStore& store, const Claim& claim, MarkerPatience& patience, Instant least,
+                         SignalReader& signals) {
   KLOCK_TRY(markers, store.markers());
   const Interrupt interrupt{signals.fd()};
   Status written = failure(ErrorKind::unreachable, "the store has not confirmed it in time");
@@ -48,7 +48,7 @@ Status write_late_marker(LockStore& store, const Claim& claim, const std::string
     patience.take_signals(signals);
     const Instant limit = std::max(least, patience.limit());
     if (BootClock::now() >= limit) return written;
-    written = markers->add_marker(claim, note, std::min(limit, BootClock::now() + k_marker_try), interrupt);
+    written = markers->add_markers({{claim}}, std::min(limit, BootClock::now() + k_marker_try), interrupt);
     if (written || (!is_transient(written.error().kind) && !is_raised(interrupt))) return written;
   }
 }

@@ -17,6 +17,7 @@ class MarkerPatience {
  public:
   MarkerPatience(const Settings& settings, Instant lease_end, bool is_signalled);
   Instant limit() const { return limit_; }
+  void on_signal() { limit_ = std::min(limit_, std::exchange(after_signal_, {})); }
   // Reads the pending signals, and returns whether one of them ends a wait. Those count as one signal.
   bool take_signals(SignalReader& signals);
 
@@ -27,8 +28,8 @@ class MarkerPatience {
 
 // Tries until the marker is written, an error is permanent, or both `least` and the limit of `patience` have
 // come. Precondition: the work of Claim::once was complete within its lease.
-Status write_late_marker(LockStore& store, const Claim& claim, const std::string& note,
-                         MarkerPatience& patience, Instant least, SignalReader& signals);
+Status write_late_marker(LockStore& store, const Claim& claim, MarkerPatience& patience, Instant least,
+                         SignalReader& signals);
 
 // The error for work that is done, but has no marker because of `why`. `command` would set the marker.
 Error missing_mark(const std::string& why, const std::string& command);

@@ -16,7 +16,8 @@ bool is_still_at_work(const HoldPlace& place) {
              ancestor_processes(),
              [&](const ProcessFacts& one) {
                return one.name == k_guard_name &&
-                      (one.is_hidden() || shown_values(one.parent, "KLOCK_TOKEN").starts_with(place.id));
+                      (one.is_hidden() ||
+                       (' ' + shown_below(one, "KLOCK_TOKEN")).find(' ' + place.id) != std::string::npos);
              }) ||
          kept_holds().contains(place.id);
 }

@@ -63,7 +63,7 @@ bool has_left_script(const ProcessFacts& orphan, const Holder& holder) {
 bool is_job_of_daemon(const std::vector<ProcessFacts>& ancestors, const Holder& holder) {
   const auto is_holder_or_run = [&](const ProcessFacts& one) {
     return one.pid == holder.who.pid ||
-           (is_guard(one) && shown_values(one.parent, "KLOCK_HELD").find(holder.id) != std::string::npos);
+           (is_guard(one) && shown_below(one, "KLOCK_HELD").find(holder.id) != std::string::npos);
   };
   if (std::ranges::any_of(ancestors, is_holder_or_run)) return false;
   const auto adopter = std::find_if(ancestors.begin() + 1, ancestors.end(),

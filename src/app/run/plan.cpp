@@ -19,12 +19,6 @@
 namespace klock {
 namespace {
 
-std::string command_line(const std::vector<std::string>& argv) {
-  std::string line;
-  for (const std::string& word : argv) line += (line.empty() ? "" : " ") + shell_quoted(word);
-  return line;
-}
-
 // Checks that the run can wait in a queue, as --latest and --replace must.
 Status check_latest(const RunRequest& request, const Context& context) {
   if (!request.latest) return {};
@@ -50,7 +44,6 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   claim.min_hold = settings.min_hold.value;
   claim.reclaim = settings.on_gone.value == OnGone::reclaim;
   claim.ancestors = ancestor_tokens();
-  claim.in_series = request.item.has_value();
   if (request.latest) claim.max_waiters.reset();
   std::vector<Claim> claims{claim};
   for (const std::string& name : request.also) {
@@ -64,25 +57,6 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
-}
-
-Result<CommandOptions> make_command_options(const RunRequest& request, const Settings& settings) {
-  KLOCK_TRY(signal, stop_signal(settings));
-  KLOCK_CHECK(check_kill_after(settings));
-  CommandOptions options;
-  KLOCK_TRY(argv, request.once && request.shell_command && !request.item
-                      ? marking_shell_command(*request.shell_command)
-                      : command_of(request));
-  options.argv = std::move(argv);
-  if (request.unless) options.check = shell_command(*request.unless);
-  options.stop_signal = signal;
-  options.kill_after = settings.kill_after.value;
-  options.bound_forwarded = settings.kill_after.given();
-  options.max_hold = settings.max_hold.value;
-  options.stop_at_deadline = settings.on_lost.value == OnLost::stop;
-  options.tree = settings.tree.value;
-  options.report_start = false;
-  return options;
 }
 
 // Looks up argv[0] and stores its path in `program`. Returns the reason if it cannot be run.
@@ -111,7 +85,7 @@ void wait_for_setsid(CommandOptions& command) {
 }
 
 ProcessInfo describe_holder_of(const Plan& plan, const RunRequest& request, const Settings& settings) {
-  const std::vector<std::string>& argv = request.item ? request.shown_command : plan.command.argv;
+  const std::vector<std::string>& argv = plan.command.argv;
   // A call of `klock each` takes its lock even without a program, and the word in its place may be a secret.
   ProcessInfo who =
       describe_self(plan.missing ? "klock" : std::string(base_name(argv[0])), settings.message.value);
@@ -138,19 +112,38 @@ Status plan_record(const RunRequest& request, const Settings& settings, Plan& pl
 
 }  // namespace
 
-std::vector<std::string> command_of(const RunRequest& request) {
-  return request.shell_command && !request.item ? shell_command(*request.shell_command) : request.command;
+std::string command_line(const std::vector<std::string>& argv) {
+  std::string line;
+  for (const std::string& word : argv) line += (line.empty() ? "" : " ") + shell_quoted(word);
+  return line;
 }
 
-void replan_claim(Plan& plan, const RunRequest& request, const Settings& settings, Token token) {
-  Claim& claim = plan.claims.front();
-  claim.lock = *make_lock_name(settings.prefix.value, request.name, {});
-  claim.token = std::move(token);
-  claim.once = make_once(*request.once, false, settings);
-  plan.command.argv = request.shown_command;
-  const ProcessInfo who = describe_holder_of(plan, request, settings);
-  claim.who.program = who.program;
-  claim.who.command = who.command;
+std::vector<std::string> command_of(const RunRequest& request) {
+  return request.shell_command ? shell_command(*request.shell_command) : request.command;
+}
+
+Result<CommandOptions> make_command_options(const RunRequest& request, const Settings& settings) {
+  KLOCK_TRY(signal, stop_signal(settings));
+  KLOCK_CHECK(check_kill_after(settings));
+  CommandOptions options;
+  KLOCK_TRY(argv, request.once && request.shell_command ? marking_shell_command(*request.shell_command)
+                                                        : command_of(request));
+  options.argv = std::move(argv);
+  if (request.unless) options.check = shell_command(*request.unless);
+  options.stop_signal = signal;
+  options.kill_after = settings.kill_after.value;
+  options.bound_forwarded = settings.kill_after.given();
+  options.max_hold = settings.max_hold.value;
+  options.stop_at_deadline = settings.on_lost.value == OnLost::stop;
+  options.tree = settings.tree.value;
+  options.report_start = false;
+  return options;
+}
+
+std::optional<Plan::Missing> find_command(CommandOptions& command) {
+  auto missing = command.program.empty() ? find(command.argv, command.program) : std::nullopt;
+  wait_for_setsid(command);
+  return missing;
 }
 
 Result<Plan> make_plan(const RunRequest& request, const Context& context) {
@@ -176,7 +169,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
-  if (!request.item) KLOCK_CHECK(plan_record(request, settings, plan));
+  KLOCK_CHECK(plan_record(request, settings, plan));
   plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.command);
   return plan;

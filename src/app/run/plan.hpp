@@ -32,16 +32,20 @@ struct Plan {
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;
+  bool is_call = false;      // of `klock each`, so a guard that still lives has another command
   bool is_for_file = false;  // set by the dry run of `klock flock`
 };
 
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
-// For a guard that goes on to a later run: gives the only claim of `plan` what differs between the items of a
-// batch. Unlike make_plan(), never blocks.
-void replan_claim(Plan& plan, const RunRequest& request, const Settings& settings, Token token);
+// These two are the parts of make_plan() that concern the command. The second sets CommandOptions::program
+// if that is empty, which blocks for as long as the file system does.
+Result<CommandOptions> make_command_options(const RunRequest& request, const Settings& settings);
+std::optional<Plan::Missing> find_command(CommandOptions& command);
 
+// `argv`, quoted for a shell.
+std::string command_line(const std::vector<std::string>& argv);
 // Returns the argv of the command. With -c that is the argv of the shell.
 std::vector<std::string> command_of(const RunRequest& request);
 

@@ -89,7 +89,7 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
   KLOCK_TRY(plan, make_plan(run.request, run.context()));
   run.plan = std::move(plan);
   if (adjust) adjust(run.plan);
-  if (!run.request.item) warn_of_lost_record(run);
+  warn_of_lost_record(run);
   if (!prepare_start(run)) {
     record_failed_start(run);
     return false;

@@ -36,10 +36,11 @@ struct Run {
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};
-  std::optional<DiskFlush> flush = {};  // see watch_disks()
-  bool has_joined_start = false;        // the run has joined a hold, and records its start and its end itself
+  std::optional<DiskFlush> flush = {};  // see prepare_mark()
+  DiskFlush::Watches watches = {};
+  bool has_joined_start = false;       // the run has joined a hold, and records its start and its end itself
+  bool has_warned_of_program = false;  // see begin_work()
   std::unique_ptr<GuardedCommand> command = {};
-  std::unique_ptr<GuardedCommand> earlier_command = {};  // for GuardedCommand::prepare()
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }
@@ -73,8 +74,7 @@ struct AcquireOptions {
   SelfDeadlockCheck::Purpose purpose = SelfDeadlockCheck::Purpose::run;
   int descriptor = -1;  // a kernel lock outside the store, which the guard is to keep open
   std::function<void(WaitPolicy&)> adjust_policy = {};
-  std::function<void(const Busy&)> on_busy = {};      // prints the message for a busy lock, if set
-  std::function<void(const Marker&)> on_marked = {};  // hears of the marker that skips the work, if set
+  std::function<void(const Busy&)> on_busy = {};  // prints the message for a busy lock, if set
 };
 
 // Forks the guard, and blocks until all locks are held. Returns false if a lock is busy, the work of --once
@@ -94,20 +94,14 @@ struct Work {
   bool is_settled = false;  // the store has confirmed the holds after the command, so no later loss counts
   Status marked = {};       // an error: the work has earned the marker of --once, but that is not confirmed
   std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
-  std::string note = {};                   // for the marker
 
   bool earns_mark() const;  // with --once
 };
 
 // For --once, under the locks: checks that the marker could be written and is in no other state directory,
-// and calls watch_disks(). Otherwise releases the locks, reports the failure, and returns false.
+// and sets Run::flush, except with --no-sync. Otherwise releases the locks, reports the failure, and returns
+// false.
 Result<bool> prepare_mark(Run& run);
-
-// Sets Run::flush for the working directory and --output, except with --no-sync.
-void watch_disks(Run& run);
-
-// DiskFlush::run() with its messages. Precondition: Run::flush is set.
-Status flush_disks(const Run& run);
 
 // If Run::flush is set and the work earns its marker, flushes the disks while it renews the leases.
 void flush_work(Run& run, Work& work);
@@ -119,6 +113,10 @@ void report_mark(Run& run, const Work& work);
 // Blocks until they have ended. With `can_lose_lock`, warns if klock would not be permitted to stop the
 // command. After an error (system) the command is dead and the locks are released.
 Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
+
+// Prints what the user has to know of the holds, publishes the variables of the command, and returns them
+// (NAME=VALUE). It is for a caller that takes the place of supervise_work().
+std::vector<std::string> begin_work(Run& run);
 
 // Calls `task` while no command runs, and renews the leases for as long as `task` blocks. A loss or a
 // stop request is added to `end`. Without a thread, `task` runs without renewals.
@@ -132,9 +130,9 @@ void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& ta
 // most.
 void release_locks(Run& run, Work& work);
 
-// The hint for a command whose status may be due only to the pipefail that klock has set, or else "".
-// Precondition: the run has --once.
-std::string broken_pipe_hint(const Run& run, const CommandOutcome& end);
+// The hint for a command whose status may be due only to the pipefail that klock has set for its marker, or
+// else "".
+std::string broken_pipe_hint(const std::optional<std::string>& shell_command, const CommandOutcome& end);
 
 // Decides the outcome and the exit status, and prints what the user has to know.
 void report_work(Run& run, const Work& work);

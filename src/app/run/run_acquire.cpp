@@ -106,7 +106,7 @@ class LockWait {
         run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, run_.context().deadline(), interrupt_);
-    auto command = GuardedCommand::prepare(run_.plan.command, std::move(run_.earlier_command));
+    auto command = GuardedCommand::prepare(run_.plan.command);
     if (!command) {
       locks.cancel(run_.context().deadline());  // the store may have granted the first lock
       return Unexpected(std::move(command).error());
@@ -175,7 +175,6 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
     wait.report_busy_lock(*busy);
   } else if (const auto* done = std::get_if<Completed>(&result)) {
     wait.report_skip(*done);
-    if (options.on_marked) options.on_marked(done->marker);
   } else {
     run.outcome.interrupted(report_interruption(run.context(), run.request.name, run.signals));
   }

@@ -43,12 +43,6 @@ bool Work::earns_mark() const {
          end.stopped == StopCause::none && end.lost.empty();
 }
 
-void watch_disks(Run& run) {
-  if (!run.settings.sync.value) return;
-  run.flush.emplace().watch_directory(".");
-  if (run.request.output) run.flush->watch_file(*run.request.output);
-}
-
 Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
   KLOCK_TRY(markers, run.context().store->markers());
@@ -66,16 +60,8 @@ Result<bool> prepare_mark(Run& run) {
       record_failed_start(run);
     return false;
   }
-  watch_disks(run);
+  if (run.settings.sync.value) run.watches = run.flush.emplace().watch_work(run.request.output);
   return true;
-}
-
-Status flush_disks(const Run& run) {
-  return run.flush->run([&](const std::string& mount_point) {
-    run.context().tell(run.request.name,
-                       "warning: the file system at " + mount_point + " is still not flushed",
-                       "klock goes on without it; check that disk");
-  });
 }
 
 void flush_work(Run& run, Work& work) {
@@ -90,14 +76,15 @@ void flush_work(Run& run, Work& work) {
   }
   CommandOutcome meanwhile;
   const auto flush = [&] {
-    if (const Status flushed = flush_disks(run); !flushed) work.failure = flushed.error();
+    for (const std::string& slow : run.flush->run()) run.warn(warn_of_slow_disk(slow));
+    if (const Status flushed = DiskFlush::check(run.watches); !flushed) work.failure = flushed.error();
   };
   renew_during(run, is_disturbed ? work.end : meanwhile, flush, Renewer::WhenAsked::go_on);
 }
 
-std::string broken_pipe_hint(const Run& run, const CommandOutcome& end) {
+std::string broken_pipe_hint(const std::optional<std::string>& shell_command, const CommandOutcome& end) {
   if (end.wait_status != W_EXITCODE(k_exit_signal + SIGPIPE, 0) ||
-      !needs_pipefail(run.request.shell_command.value_or("")))
+      !needs_pipefail(shell_command.value_or("")))
     return {};
   return "the string of -c runs with pipefail, so a writer fails if its reader ends early, as head does; to "
          "allow that, begin with 'set +o pipefail;'";
@@ -114,7 +101,7 @@ void report_mark(Run& run, const Work& work) {
                        "the command has exited with " + std::to_string(*outcome.report.command_exit) +
                            " after SIG" + signal_name(signal) + ", so no mark is set",
                        "if its work is complete, set the mark with: " + marking_command(run));
-  } else if (const std::string hint = broken_pipe_hint(run, work.end); !hint.empty()) {
+  } else if (const std::string hint = broken_pipe_hint(run.request.shell_command, work.end); !hint.empty()) {
     run.context().tell(name, "the command has exited with 141, so no mark is set", hint);
   } else if (work.failure || !work.marked) {
     const Error error =

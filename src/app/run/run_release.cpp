@@ -23,13 +23,12 @@ constexpr Duration k_confirm_time = std::chrono::seconds(1);
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  // `marks`: the work has earned a marker. The klock process of a batch stays for an item's, if need be.
+  // `marks`: the work has earned a marker.
   Release(Run& run, const Work& work, bool marks, Instant limit)
       : context_(run.context()),
         signals_(run.signals),
         claims_(run.plan.claims),
-        patience_(run.settings, marks && !run.request.item ? run.locks->deadline() : Instant(),
-                  work.is_signalled),
+        patience_(run.settings, marks ? run.locks->deadline() : Instant(), work.is_signalled),
         limit_(limit) {}
 
   enum class End {
@@ -44,7 +43,7 @@ class Release {
   std::optional<End> release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome, Instant until);
 
   // Writes the marker of --once, unless the release of `lock` has done so.
-  Status write_owed_marker(const HeldLock& lock, const std::string& note);
+  Status write_owed_marker(const HeldLock& lock);
 
   bool is_signalled() const { return is_signalled_; }
   bool has_marked() const { return has_marked_; }
@@ -131,10 +130,10 @@ Release::End Release::tell_of_wait(const HeldLock& lock, const std::string& why)
   return End::unknown;
 }
 
-Status Release::write_owed_marker(const HeldLock& lock, const std::string& note) {
+Status Release::write_owed_marker(const HeldLock& lock) {
   if (has_marked_) return {};
   const Instant limit = patience_.limit();
-  Status written = write_late_marker(*context_.store, claim_of(lock), note, patience_,
+  Status written = write_late_marker(*context_.store, claim_of(lock), patience_,
                                      is_store_away_ ? Instant() : context_.deadline(), signals_);
   is_signalled_ |= patience_.limit() != limit;
   if (written && has_told_of_wait_) context_.tell(lock.name, "the mark of --once is set now");
@@ -210,8 +209,7 @@ void release_locks(Run& run, Work& work) {
                       .reason = reason,
                       .succeeded = !any_lost && succeeded,
                       .write_marker = !any_lost && marks && locks.is_first(lock),
-                      .found_done = found_done,
-                      .note = work.note};
+                      .found_done = found_done};
     const auto end = release.release(lock, how, work.is_settled ? afterwards : outcome, until);
     if (!end) return false;
     all_free &= end == Release::End::free;
@@ -220,9 +218,9 @@ void release_locks(Run& run, Work& work) {
   });
   work.may_mark &= !any_lost;
   if (marks && !any_lost) {
-    work.marked = release.write_owed_marker(locks.first(), work.note);
+    work.marked = release.write_owed_marker(locks.first());
     const bool is_unrecorded = !release.has_marked() || afterwards.stop_request;
-    if (work.marked && is_unrecorded && result_of(outcome) == RunResult::succeeded && !run.request.item)
+    if (work.marked && is_unrecorded && result_of(outcome) == RunResult::succeeded)
       record_late_success(run, ended);
   }
   work.is_signalled |= release.is_signalled();

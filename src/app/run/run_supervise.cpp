@@ -28,20 +28,21 @@ void report_acquisition(Run& run) {
   run.fallback.tell_fallback();
 }
 
+std::vector<std::string> publish_variables(Run& run) {
+  std::vector<std::string> environment;
+  for (const auto& [name, value] :
+       variables_with_place(run.request, run.settings, run.plan.claims, run.fallback.fallback(), run.fence))
+    environment.push_back(name + "=" + value);
+  run.shown_variables = show_variables(environment);
+  return environment;
+}
+
 // Starts the next program of the run: the check of --unless, or the command itself.
 Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   LockSet& locks = *run.locks;
   auto supervisor = std::make_unique<Supervisor>(*run.command, locks, run.signals, run.context());
   KLOCK_CHECK(supervisor->prepare());
-  std::vector<std::string> environment;
-  if (run.request.item) {
-    supervisor->treat_as_item(run.plan.command.stop_signal);
-    environment.push_back("KLOCK_ITEM=" + *run.request.item);
-  }
-  for (const auto& [name, value] :
-       variables_with_place(run.request, run.settings, run.plan.claims, run.fallback.fallback(), run.fence))
-    environment.push_back(name + "=" + value);
-  run.shown_variables = show_variables(environment);
+  const std::vector<std::string> environment = publish_variables(run);
   // A hold that we have joined may have a shorter lease than we asked for, and kill-after must fit into that
   // lease.
   if (std::ranges::any_of(locks.held(), [](const HeldLock& lock) { return lock.lease.joined; }))
@@ -59,16 +60,9 @@ Result<CommandOutcome> run_check(Run& run) {
 
 void see_to_survivors(Run& run, CommandOutcome& end) {
   const Instant began = run.locks->first().lease.acquired_at;
-  const Instant now = BootClock::now();
-  const Duration longest = (run.locks->deadline() - now) / 2;  // nobody renews the lease meanwhile
-  const int signal = fatal_signal(end.wait_status.value_or(0));
-  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.command.spare_survivors)
-    await_interrupted(signal, began, now + std::min(run.context().settings.kill_after.value, longest));
-  if (end.leftover == Leftover::after_end && end.wait_status == 0)
-    await_tails_of_command(run.plan, began, std::min(k_time_for_tail, longest));
-  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
-  if (end.leftover != Leftover::missed || (run.plan.keeps_lock && !is_our_proc())) return;
-  const auto warning = warn_of_missed(run.plan, began);
+  const Duration longest =
+      (run.locks->deadline() - BootClock::now()) / 2;  // nobody renews the lease meanwhile
+  const auto warning = await_survivors(run.plan, end, began, longest);
   if (run.warn(warning)) end.survivor = warning->what;
   if (warning && end.stop_request && end.lost.empty())
     for (const Claim& claim : run.plan.claims)
@@ -136,6 +130,14 @@ void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& ta
       if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock->name, k_reclaimed_text);
     }
   }
+}
+
+std::vector<std::string> begin_work(Run& run) {
+  run.signals.watch_all();
+  report_acquisition(run);
+  run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
+  run.has_warned_of_program = run.warn(warn_of_program(run.plan.command.program, run.request.shell_command));
+  return publish_variables(run);
 }
 
 Result<Work> supervise_work(Run& run, bool can_lose_lock) {

@@ -21,13 +21,9 @@ namespace klock {
 namespace {
 
 using std::chrono::milliseconds;
-using std::chrono::seconds;
 
 // How often lock files are checked until the renewal threads start: a removed file would let others in.
 constexpr Duration k_file_check_pause = milliseconds(50);
-// After this time we wake the guard in case it is frozen, because a frozen guard cannot report the command's
-// end.
-constexpr Duration k_resume_guard = seconds(5);
 constexpr std::size_t k_most_untold = 100;
 
 }  // namespace
@@ -50,6 +46,32 @@ std::string CommandOutcome::record_loss(HeldLock& held, const Lost& loss) {
   return why;
 }
 
+void CommandOutcome::take_trouble(const CommandOutcome& other) {
+  std::tie(lost, lock, stop_request, expired, has_joined) =
+      std::tie(other.lost, other.lock, other.stop_request, other.expired, other.has_joined);
+}
+
+bool CommandOutcome::record_end(const CommandEvent& event) {
+  if (const auto* failed = std::get_if<CommandNotStarted>(&event)) exec_error = failed->error;
+  if (const auto* ended = std::get_if<CommandEnded>(&event)) {
+    wait_status = ended->wait_status;
+    stopped = ended->stopped;
+    leftover = ended->leftover;
+    if (ended->passed_on != 0) passed_on = ended->passed_on;
+    outlasted = ended->outlasted;
+  }
+  return !std::holds_alternative<CommandStarted>(event);
+}
+
+Warning warn_of_ignored_loss(const std::string& why) {
+  return {"the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {}};
+}
+
+Warning warn_of_trouble(const Trouble& trouble, const std::string& countdown) {
+  if (trouble.deadline == k_never) return {trouble.error.what, "trying again"};
+  return {"the lease can't be renewed just now: " + trouble.error.what, countdown};
+}
+
 Supervisor::Supervisor(GuardedCommand& command, LockSet& locks, SignalReader& signals, const Context& context)
     : command_(command),
       signals_(signals),
@@ -57,6 +79,7 @@ Supervisor::Supervisor(GuardedCommand& command, LockSet& locks, SignalReader& si
       name_(locks.first().name),
       hold_fds_(locks.descriptors()),
       context_(context),
+      messages_(context, k_most_untold),
       deadlines_(locks_.size()),
       next_resume_(BootClock::now() + k_resume_guard),
       renewing_from_(k_never) {
@@ -95,7 +118,7 @@ Result<CommandOutcome> Supervisor::run(bool warned) {
     fds[1] = {command_.event_fd(), POLLIN, 0};
     fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
     fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
-    fds[4] = {untold_.empty() ? -1 : STDERR_FILENO, POLLOUT, 0};
+    fds[4] = messages_.wanted();
     for (std::size_t i = 0; i < renewers_.size(); ++i) fds[5 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
     if (poll_or_fail(fds, poll_timeout(next_due())) < 0)
       return system_failure("cannot wait for the command", errno);
@@ -114,24 +137,10 @@ Result<CommandOutcome> Supervisor::run(bool warned) {
       check_files();
     if (now >= next_unstoppable_check_) check_for_unstoppable();
     tell_overlap();
-    flush_messages();
+    messages_.flush();
     if (fds[3].revents != 0) next_resume_ = now + k_resume_guard;
     if (now >= next_resume_) resume_guard();
   }
-}
-
-// A full pipe, as that of a stalled logger, must not keep us from stopping the command.
-void Supervisor::tell_when_writable(const std::string& name, const std::string& what,
-                                    const std::string& hint) {
-  if (untold_.size() == k_most_untold) untold_.pop_front();
-  untold_.push_back({name, what, hint});
-  flush_messages();
-}
-
-void Supervisor::flush_messages(bool may_block) {
-  for (pollfd errors{STDERR_FILENO, POLLOUT, 0}; !untold_.empty() && (may_block || poll(&errors, 1, 0) != 0);
-       untold_.pop_front())
-    std::apply([this](const auto&... parts) { context_.tell(parts...); }, untold_.front());
 }
 
 // Wakes the guard in case it is frozen. After the first call only a SIGCHLD leads to another, so that an idle
@@ -179,7 +188,7 @@ void Supervisor::check_for_unstoppable() {
   if (const pid_t pid = warned_ ? 0 : command_.find_unstoppable(); pid != 0) {
     warned_ = true;
     const Warning warning = warn_of_process(pid);
-    tell_when_writable(name_, warning.what, warning.hint);
+    messages_.tell(name_, warning.what, warning.hint);
   }
   next_unstoppable_check_ = warned_ ? k_never : BootClock::now() + unstoppable_pauses_.next();
 }
@@ -190,7 +199,7 @@ void Supervisor::on_refusal(const SignalDenied& refusal) {
     start_renewing();  // with a dead guard, we do not return to run() until the command ends
   }
   const Warning warning = warn_of_denied_signal(refusal);
-  tell_when_writable(name_, warning.what, warning.hint);
+  messages_.tell(name_, warning.what, warning.hint);
 }
 
 // If a lock is lost and the command could not be stopped, warns of that once. The warning cannot wait for the
@@ -199,8 +208,8 @@ void Supervisor::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
   if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
-  tell_when_writable(lost->name, "the lock is lost, and the command still runs",
-                     "the next holder may run at the same time");
+  messages_.tell(lost->name, "the lock is lost, and the command still runs",
+                 "the next holder may run at the same time");
 }
 
 void Supervisor::on_suspension() {
@@ -212,28 +221,28 @@ void Supervisor::on_suspension() {
 }
 
 void Supervisor::tell_suspension() const {
+  if (end_.lost.empty()) tell_of_suspension(context_, name_, command_.safe_until());
+}
+
+void tell_of_suspension(const Context& context, const std::string& name, Instant until) {
   const Instant now = BootClock::now();
-  const Instant until = command_.safe_until();
-  if (until == k_never || until <= now || !end_.lost.empty()) return;
+  if (until == k_never || until <= now) return;
   // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
   if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
   const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
-  context_.tell(
-      name_, "suspended, so the lease of " + format_duration(settings_.ttl.value) + " is not renewed",
+  context.tell(
+      name, "suspended, so the lease of " + format_duration(context.settings.ttl.value) + " is not renewed",
       "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
-          (settings_.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
+          (context.settings.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
 }
 
 void Supervisor::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
-    if (end_.asked_to_end == 0 && asks_batch_to_end(number, item_signal_)) end_.asked_to_end = number;
+    if (end_.asked_to_end == 0 && asks_to_end(number)) end_.asked_to_end = number;
     // The terminal has sent such a signal to the command too, so the guard does not pass it on.
     if (asks_to_end(number) && signal->ssi_code == SI_KERNEL) end_.passed_on = number;
-    if (item_signal_ != 0 && number == k_stop_runs_signal)
-      command_.stop(StopCause::forced);
-    else
-      command_.forward(*signal);
+    command_.forward(*signal);
   }
 }
 
@@ -247,8 +256,7 @@ void Supervisor::on(HeldLock& lock, const Lost& lost) {
   const bool is_stopping = end_.stop_request && end_.lost.empty();
   const std::string why = end_.record_loss(lock, lost);
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return command_.stop(StopCause::lost);
-  tell_when_writable(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)",
-                     {});
+  messages_.tell(lock.name, warn_of_ignored_loss(why).what);
 }
 
 void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
@@ -257,21 +265,21 @@ void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
 }
 
 void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
-  if (trouble.deadline == k_never) return tell_when_writable(lock.name, trouble.error.what, "trying again");
-  check_for_unstoppable();
+  if (trouble.deadline != k_never) check_for_unstoppable();
   std::string hint = "trying again";
   if (settings_.on_lost.value == OnLost::stop)
     hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
                    : describe_countdown("the command is stopped", command_.safe_until());
-  tell_when_writable(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
+  const Warning warning = warn_of_trouble(trouble, hint);
+  messages_.tell(lock.name, warning.what, warning.hint);
 }
 
 void Supervisor::on(HeldLock& lock, const Recovered&) {
-  tell_when_writable(lock.name, "the lease is renewed again", {});
+  messages_.tell(lock.name, k_recovered_text, {});
 }
 
 void Supervisor::on(HeldLock& lock, const Reclaimed&) {
-  tell_when_writable(lock.name, k_reclaimed_text, {});
+  messages_.tell(lock.name, k_reclaimed_text, {});
 }
 
 // Handles the command's pending events. Returns true if the command has ended, or could not be started.
@@ -280,24 +288,13 @@ Result<bool> Supervisor::on_command_event() {
     KLOCK_TRY(event, command_.next_event([this](const SignalDenied& refusal) { on_refusal(refusal); },
                                          [this] { tell_suspension(); }));
     if (!event) return false;
-    if (const auto* failed = std::get_if<CommandNotStarted>(&*event)) {
-      end_.exec_error = failed->error;
-      return true;
-    }
-    if (const auto* ended = std::get_if<CommandEnded>(&*event)) {
-      end_.wait_status = ended->wait_status;
-      end_.stopped = ended->stopped;
-      end_.leftover = ended->leftover;
-      if (ended->passed_on != 0) end_.passed_on = ended->passed_on;
-      end_.outlasted = ended->outlasted;
-      return true;
-    }
+    if (end_.record_end(*event)) return true;
   }
 }
 
 CommandOutcome Supervisor::finish() {
   // These writes may block, and the lease has to last meanwhile for a process that still has a locked file.
-  if (command_.is_guard_staying()) flush_messages(true);
+  if (command_.is_guard_staying()) messages_.flush(true);
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
   // Check the lock files now, so that the user hears of a removed one: the release would restore it silently.
@@ -318,7 +315,7 @@ CommandOutcome Supervisor::finish() {
     end_.lock = locks_[first].name;
     locks_[first].lost = true;
   }
-  flush_messages(true);
+  messages_.flush(true);
   return std::move(end_);
 }
 

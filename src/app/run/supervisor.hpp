@@ -4,6 +4,8 @@
 
 #include "app/context.hpp"
 #include "app/locking/lock_set.hpp"
+#include "app/run/pending_messages.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "lease/renewer.hpp"
 #include "supervise/guarded_command.hpp"
 #include "supervise/signals.hpp"
@@ -13,7 +15,6 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,6 +29,10 @@ struct CommandOutcome {
   void record_stop_request(const std::string& name, StopRequest request);
   // Marks `held` as lost. Records the loss under the same condition, and returns its description.
   std::string record_loss(HeldLock& held, const Lost& loss);
+  // Takes over the stop request or the loss that `other` has recorded.
+  void take_trouble(const CommandOutcome& other);
+  // Takes over what the last event of a command says. Returns false for any other event.
+  bool record_end(const CommandEvent& event);
 
   std::optional<int> wait_status;           // the command's status; nullopt: it was not started
   std::optional<int> exec_error;            // errno, if the command could not be started
@@ -37,7 +42,7 @@ struct CommandOutcome {
   bool has_joined = false;                  // the lost lease was that of an outer hold
   std::optional<StopRequest> stop_request;  // who ended the hold, or wanted to
   std::string lock;                         // the lock that `lost` or `stop_request` is about
-  int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT; see treat_as_item()
+  int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT; see also asks_batch_to_end()
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
   int passed_on = 0;                        // the last ending signal that has reached the command
   int outlasted = 0;                        // see CommandEnded
@@ -45,6 +50,19 @@ struct CommandOutcome {
   std::string survivor;  // the warning about a process that a stop has missed, for the log
 };
 
+// Warns that a lease is not renewed while klock is suspended, unless stderr is full. `until` is when the work
+// is stopped, or else the lock is lost.
+void tell_of_suspension(const Context& context, const std::string& name, Instant until);
+
+// For --on-lost warn. `why` is the description of the loss.
+Warning warn_of_ignored_loss(const std::string& why);
+// `countdown` says what happens if the lease is not renewed.
+Warning warn_of_trouble(const Trouble& trouble, const std::string& countdown);
+inline constexpr char k_recovered_text[] = "the lease is renewed again";
+
+// After this time we wake a guard in case it is frozen, because a frozen guard cannot report the command's
+// end.
+inline constexpr Duration k_resume_guard = std::chrono::seconds(5);
 // The renewal threads start after this time at the latest. A shorter run needs no watch for stop requests.
 inline constexpr Duration k_settled = std::chrono::seconds(1);
 
@@ -59,10 +77,6 @@ class Supervisor {
 
   // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
-
-  // For an item of `klock each`. k_stop_runs_signal then stops the command, instead of being passed on. If
-  // `stop_signal` is passed on, it counts for CommandOutcome::asked_to_end.
-  void treat_as_item(int stop_signal) { item_signal_ = stop_signal; }
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
   // started with GuardedCommand::start(). Errors: system; its destructor then stops the command. `warned`
@@ -79,8 +93,6 @@ class Supervisor {
   void extend(std::size_t lock, Instant deadline);
   void check_for_unstoppable();
   void on_refusal(const SignalDenied& refusal);
-  void tell_when_writable(const std::string& name, const std::string& what, const std::string& hint);
-  void flush_messages(bool may_block = false);
   void tell_overlap();
   void on_suspension();
   void tell_suspension() const;
@@ -101,8 +113,8 @@ class Supervisor {
   const std::vector<int> hold_fds_;
   const Context& context_;
   const Settings& settings_ = context_.settings;
-  std::deque<std::array<std::string, 3>> untold_;  // messages that wait for room in stderr
-  std::optional<Suspension> suspension_;           // notices Ctrl-Z; set only if a lock has a lease
+  PendingMessages messages_;
+  std::optional<Suspension> suspension_;  // notices Ctrl-Z; set only if a lock has a lease
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // each lock's deadline; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // one for each lock
@@ -111,7 +123,6 @@ class Supervisor {
   Instant renewing_from_;  // when to start the renewal threads; k_never once they run
   Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};
   Instant next_unstoppable_check_ = k_never;
-  int item_signal_ = 0;  // 0: the command is no item
   bool warned_ = false;
   bool may_tell_overlap_ = true;
   CommandOutcome end_;

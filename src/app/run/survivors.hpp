@@ -4,15 +4,16 @@
 #pragma once
 
 #include "app/run/plan.hpp"
+#include "app/run/supervisor.hpp"
 #include "app/stop/unstoppable.hpp"
 
 namespace klock {
 
-// Waits for the processes that the `signal` of a terminal's key has reached, but not beyond `limit`.
-void await_interrupted(int signal, Instant since, Instant limit);
-
-// Waits up to `time` for the tails of the command's pipelines; see await_tails().
-void await_tails_of_command(const Plan& plan, Instant since, Duration time);
+// For a command with a Leftover. Waits for the processes that the signal of a terminal's key has reached, or
+// for the tails of the command's pipelines (see await_tails()), but no longer than `longest`. Returns the
+// result of warn_of_missed(), if that applies.
+std::optional<Warning> await_survivors(const Plan& plan, const CommandOutcome& end, Instant since,
+                                       Duration longest);
 
 // Names the processes that a stop has not reached, unless one of them keeps the lock. May wait 400 ms for
 // them to end.

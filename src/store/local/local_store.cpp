@@ -54,6 +54,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
         directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
         markers_(state),
         events_(state),
+        item_events_(state, "events.log.items"),
         statistics_(state),
         jobs_(state, prefix),
         reports_(state),
@@ -94,10 +95,15 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     if (host_) KLOCK_CHECK(host_->check_place());
     return markers_.try_writing();
   }
-  Status add_marker(const Claim& claim, const std::string& note, Instant, Interrupt) override {
-    KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
-    return earlier ? Status() : markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.in_series);
+  Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
+    for (const auto& [claim, note] : markers) {
+      KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
+      if (!earlier) KLOCK_CHECK(markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.in_series));
+    }
+    flush_markers();
+    return {};
   }
+  void flush_markers() override { markers_.flush_directory(); }
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant, Interrupt) override {
     return markers_.extend(markers, keep);
   }
@@ -135,8 +141,8 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     if (const std::string line = job_line(event); !line.empty())
       static_cast<void>(append_lines(event.job->name, line));
     if (event.job_only) return {};
-    auto logged = events_.append(event);
-    if (!is_counted(event.kind)) return logged;
+    auto logged = (event.scope == Event::Scope::statistics ? item_events_ : events_).append(event);
+    if (!is_counted(event.kind) || event.scope == Event::Scope::log) return logged;
     auto counted = statistics_.add(group_of(event.lock.name, event.group), event);
     return logged ? counted : logged;
   }
@@ -201,6 +207,8 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const std::shared_ptr<const LockDirectory> directory_;
   const Markers markers_;
   const EventFile events_;
+  const EventFile
+      item_events_;  // has those with Event::Scope::statistics, only to find the holds that expire
   const StatisticsFile statistics_;
   const JobFile jobs_;
   ReportFiles reports_;
@@ -250,7 +258,7 @@ std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event
   const std::string host = directory_->cross_user().empty() ? "" : describe_self({}, {}).host;
   std::map<std::string, Result<LockState>> states;  // by key
   std::vector<Event> expired;
-  for (Event& hold : events_.open_holds()) {
+  for (Event& hold : events_.open_holds(item_events_)) {
     if (!is_wanted(hold) || (!host.empty() && hold.who.host != host)) continue;
     if (!states.contains(hold.lock.key)) states.emplace(hold.lock.key, inspect(hold.lock, k_never, {}));
     const Result<LockState>& state = states.at(hold.lock.key);
@@ -282,10 +290,12 @@ std::vector<Event> LocalStore::log_expired(const std::set<std::string>& known) {
   const Fd log_lock = events_.lock();
   std::vector<Event> unlogged;
   for (Event& hold : find_expired([&](const Event& one) { return gone.contains(hold_key(one)); })) {
-    if (log_lock && events_.append(hold))
-      static_cast<void>(statistics_.add(hold.group, hold));
-    else
+    if (!log_lock || !events_.append(hold)) {
       unlogged.push_back(std::move(hold));
+      continue;
+    }
+    static_cast<void>(statistics_.add(hold.group, hold));
+    if (item_events_.exists()) static_cast<void>(item_events_.append(hold));
   }
   return unlogged;
 }

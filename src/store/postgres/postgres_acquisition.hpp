@@ -9,10 +9,16 @@ namespace klock::postgres {
 
 class PostgresAcquisition final : public Acquisition {
  public:
-  PostgresAcquisition(std::unique_ptr<PostgresBackend> backend, Claim claim)
+  PostgresAcquisition(std::unique_ptr<PostgresBackend> backend, Claim claim,
+                      std::shared_ptr<rules::Pipeline> pipeline)
       : backend_(*backend),
-        session_(std::make_unique<rules::Session>(std::move(backend), std::move(claim))) {}
+        is_pipelined_(claim.is_pipelined),
+        session_(
+            std::make_unique<rules::Session>(std::move(backend), std::move(claim), std::move(pipeline))) {}
 
+  void begin(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    session_->begin(enqueue, deadline, interrupt);
+  }
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
     backend_.join_connection();
     auto outcome = session_->attempt(enqueue, deadline, interrupt);
@@ -25,12 +31,16 @@ class PostgresAcquisition final : public Acquisition {
   }
   void cancel(const WaitEnd& end, Instant deadline) override { session_->cancel(end, deadline); }
   std::unique_ptr<Hold> take_hold() override {
-    backend_.take_connection();
+    if (is_pipelined_)
+      backend_.disconnect();
+    else
+      backend_.take_connection();
     return std::move(session_);
   }
 
  private:
   PostgresBackend& backend_;  // belongs to the session
+  const bool is_pipelined_;
   std::unique_ptr<rules::Session> session_;
 };
 

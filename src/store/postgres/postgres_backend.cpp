@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/postgres_backend.hpp"
 
+#include "store/postgres/sql/changes.hpp"
 #include "store/postgres/sql/history.hpp"
 #include "store/postgres/sql/jobs.hpp"
 #include "store/postgres/sql/upkeep.hpp"
@@ -14,16 +15,14 @@ namespace {
 
 // One client in this many tidies up, and may do so for far more clients than that.
 constexpr std::uint64_t k_tidy_share = 50;
-// Tidying reads all marks, of which a series leaves many.
-constexpr std::uint64_t k_tidy_share_in_series = 250;
 constexpr std::size_t k_events_to_count = 2000;
+constexpr Duration k_count_interval = std::chrono::seconds(1);
+constexpr int k_tries_to_count = 5;
 constexpr Duration k_tidy_time = std::chrono::seconds(1);
 constexpr Duration k_idle_time = Milliseconds(5);
 constexpr Duration k_preparation_time = Milliseconds(150);
 // Shorter than one try of a renewal with the default lease.
 constexpr Duration k_pooled_turn = std::chrono::seconds(2);
-// A pool of five sessions, which is small, then still has a session for which the others can take turns.
-constexpr std::size_t k_few_pooled_sessions = 4;
 // So many observers stay connected beside the waiters of a long queue.
 constexpr std::size_t k_least_observers = 3;
 
@@ -37,6 +36,35 @@ Result<rules::WriteReply> PostgresBackend::write(const std::string& key, const r
                                                  const rules::Change& change, Limits limits) {
   has_written_ = true;
   return write_change(database(), prefix_, key, read, change, limits);
+}
+
+Result<std::vector<rules::Record>> PostgresBackend::read_all(const std::vector<rules::Query>& queries,
+                                                             Limits limits) {
+  database().stop_listening(limits);
+  return read_records(database(), queries, limits);
+}
+
+Result<std::vector<rules::WriteReply>> PostgresBackend::write_all(const std::vector<rules::Write>& writes,
+                                                                  Limits limits) {
+  KLOCK_TRY(replies, write_changes(database(), prefix_, writes, limits));
+  for (std::size_t i = 0; i < writes.size(); ++i)
+    for (const Event& event : writes[i].change.events)
+      if (replies[i].outcome == rules::Written::done && event.scope == Event::Scope::statistics)
+        uncounted_.push_back(event);
+  return replies;
+}
+
+// This also cuts the log down, which the failed items of a batch may have filled.
+void PostgresBackend::count_kept_events(bool is_last, Limits limits) {
+  if (!is_last && BootClock::now() < next_count_) return;
+  for (int tries = is_last ? k_tries_to_count : 1; tries > 0 && !uncounted_.empty(); --tries) {
+    next_count_ = BootClock::now() + k_count_interval;
+    auto counted = read_statistics(database(), prefix_, k_events_to_count, limits);
+    if (!counted) return;
+    for (const Event& event : uncounted_) counted->summary.add(event);
+    // After an error they may be counted, and must not be counted twice.
+    if (store_statistics(database(), prefix_, *counted, limits).value_or(true)) uncounted_.clear();
+  }
 }
 
 // A process that waits has time to prepare what it will do next.
@@ -57,17 +85,8 @@ std::size_t PostgresBackend::kept_connections() const {
 
 // A pooler in session mode does not tell that others wait for our session. Among them may be the holder, or
 // its job.
-Instant PostgresBackend::end_of_turn() const {
-  return database().is_pooled() ? database().connected_at() + k_pooled_turn : k_never;
-}
-
-bool PostgresBackend::has_few_connections(Limits limits) {
-  const std::size_t sessions = database().count_sessions(limits);
-  return sessions > 0 && sessions <= k_few_pooled_sessions;
-}
-
 bool PostgresBackend::is_crowded(Limits limits) {
-  if (database().is_pooled()) return BootClock::now() >= end_of_turn();
+  if (database().is_pooled()) return BootClock::now() >= database().connected_at() + k_pooled_turn;
   return database().count_sessions(limits) > kept_connections();
 }
 
@@ -86,16 +105,7 @@ bool PostgresBackend::is_crowded_for_observer(Limits limits) {
 
 void PostgresBackend::finish(Limits limits) {
   limits.deadline = std::min(limits.deadline, BootClock::now() + k_tidy_time);
-  const bool tidies = std::exchange(has_written_, false) &&
-                      random_below(lender_ ? k_tidy_share_in_series : k_tidy_share) == 1;
-  if (tidies) static_cast<void>(tidy(limits));
-  if (lender_ && lender_ != connection_ && database().is_connected() && !is_crowded(limits)) {
-    // The tables grow during a series, so that a plan for a small table becomes slow.
-    if (tidies) database().discard_plans(limits);
-    database().stop_listening(limits);
-    if (database().may_prepare()) prepare_series(database(), limits);
-    lender_->take_back(*connection_);
-  }
+  if (std::exchange(has_written_, false) && random_below(k_tidy_share) == 1) static_cast<void>(tidy(limits));
   disconnect();
 }
 

@@ -7,8 +7,6 @@
 //   holder of several locks keeps at most about a sixth of the limit.
 // - The observers are `wait`, `pause -w`, `watch`, `log -f`, a script that waits out a pause, and
 //   `force-release` after two seconds.
-// - The dispatcher of `each` stays connected for a second after a request, within the third. It is an
-//   observer while other calls have all items that it could start.
 // - Any other wait, as for the file of `klock flock` or for a late marker, keeps no connection.
 #pragma once
 
@@ -26,6 +24,13 @@ class PostgresBackend final : public rules::Backend {
   Result<rules::Record> read(const rules::Query& query, Limits limits) override;
   Result<rules::WriteReply> write(const std::string& key, const rules::Record& read,
                                   const rules::Change& change, Limits limits) override;
+  Result<std::vector<rules::Record>> read_all(const std::vector<rules::Query>& queries,
+                                              Limits limits) override;
+  // Keeps the events that are only for the statistics, as a row for each would cost more than the lock does.
+  Result<std::vector<rules::WriteReply>> write_all(const std::vector<rules::Write>& writes,
+                                                   Limits limits) override;
+  // Adds those events to the statistics, if that is due or `is_last`. Best effort.
+  void count_kept_events(bool is_last, Limits limits);
   Result<std::uint64_t> claim_priority(const std::string& key, Time time, Limits limits) override {
     return write_priority(database(), key, time, limits);
   }
@@ -40,8 +45,6 @@ class PostgresBackend final : public rules::Backend {
   std::size_t kept_connections() const override;
   bool is_crowded(Limits limits) override;
   bool is_crowded_by_holders(Limits limits) override;
-  Instant end_of_turn() const override;
-  bool has_few_connections(Limits limits) override;
   void finish(Limits limits) override;
 
   // Like is_crowded(), for a process that polls a lock without standing in its queue.
@@ -50,17 +53,16 @@ class PostgresBackend final : public rules::Backend {
   // See SharedConnection::join() and hand_over().
   void join_connection() { connection_->join(this); }
   void take_connection() { connection_ = connection_->hand_over(this); }
-  // For Claim::in_series: finish() gives back what take_connection() has taken.
-  void borrow_connection() { lender_ = connection_; }
   Database& database() const { return connection_->database(); }
 
  private:
   Status tidy(Limits limits);
 
   std::shared_ptr<SharedConnection> connection_;
-  std::shared_ptr<SharedConnection> lender_;
   const std::string prefix_;
   bool has_written_ = false;
+  std::vector<Event> uncounted_;
+  Instant next_count_{};
 };
 
 }  // namespace klock::postgres

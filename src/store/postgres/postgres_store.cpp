@@ -13,6 +13,7 @@
 #include "util/random.hpp"
 
 #include <algorithm>
+#include <deque>
 
 namespace klock::postgres {
 namespace {
@@ -40,17 +41,20 @@ class Store final : public LockStore,
         target_(make_target(url)),
         description_(target_ ? (*target_)->describe : describe_postgres_url(url)),
         prefix_(prefix),
-        backend_(connection_, prefix) {}
+        pipeline_(std::make_shared<rules::Pipeline>(make_backend(true))) {}
 
   std::string describe() const override { return description_; }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
     auto backend = make_backend(claim.shares_connection && !allows_stale_reads_);
-    if (claim.in_series) backend->borrow_connection();
-    return std::make_unique<PostgresAcquisition>(std::move(backend), std::move(claim));
+    auto pipeline = claim.is_pipelined ? pipeline_ : nullptr;
+    return std::make_unique<PostgresAcquisition>(std::move(backend), std::move(claim), std::move(pipeline));
   }
   std::unique_ptr<Hold> attach(Claim claim) override {
-    return std::make_unique<rules::Session>(make_backend(false), std::move(claim));
+    auto pipeline = claim.is_pipelined ? pipeline_ : nullptr;
+    auto backend = make_backend(claim.is_pipelined);
+    return std::make_unique<rules::Session>(std::move(backend), std::move(claim), std::move(pipeline));
   }
+
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
     allows_stale_reads_ = true;
     database().allow_stale_reads(on_stale_read);
@@ -80,9 +84,7 @@ class Store final : public LockStore,
   bool is_kept() const override { return connection_->is_kept(); }
   void set_kept(bool is_kept) override { connection_->set_kept(is_kept); }
   Instant rest(Instant deadline, Interrupt interrupt) override;
-  void keep_to_budget(Instant deadline, Interrupt interrupt) override {
-    if (database().is_connected() && backend_.is_crowded({deadline, interrupt})) database().disconnect();
-  }
+  Instant end_round(bool is_last, Instant deadline, Interrupt interrupt) override;
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
@@ -92,13 +94,7 @@ class Store final : public LockStore,
                                     Interrupt interrupt) override {
     return done(find_markers(database(), markers, {deadline, interrupt}));
   }
-  Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
-                    Interrupt interrupt) override {
-    const auto decide = [&](const rules::Record& record) { return rules::add_marker(record, claim, note); };
-    rules::Tries tries;
-    return done(rules::transact(backend_, {.key = claim.lock.key, .once = claim.once->key, .is_urgent = true},
-                                decide, {deadline, interrupt}, tries));
-  }
+  Status add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) override;
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
                         Interrupt interrupt) override {
     return done(extend_marker_rows(database(), markers, keep, {deadline, interrupt}));
@@ -169,24 +165,56 @@ class Store final : public LockStore,
     connection_->close_if_unused();
     return outcome;
   }
+  Instant go_offline();
   Result<std::vector<Event>> expired_holds(Limits limits);
 
   const MadeTarget target_;
   const std::string description_;
   const std::string prefix_;
   const std::shared_ptr<SharedConnection> connection_ = std::make_shared<SharedConnection>(target_);
-  PostgresBackend backend_;
+  const std::shared_ptr<rules::Pipeline> pipeline_;
+  PostgresBackend& backend_ = static_cast<PostgresBackend&>(pipeline_->backend());
   Backoff offline_pauses_{std::chrono::seconds(1), std::chrono::seconds(5)};
   bool allows_stale_reads_ = false;
 };
 
-// The pause is up to twice as long by chance, or those that have started together would log in together.
 Instant Store::rest(Instant deadline, Interrupt interrupt) {
-  if (!database().is_connected() || !backend_.is_crowded_for_observer({deadline, interrupt})) return {};
-  Connections::rest(deadline, interrupt);
+  return database().is_connected() && backend_.is_crowded_for_observer({deadline, interrupt}) ? go_offline()
+                                                                                              : Instant();
+}
+
+// Behind a pooler, a holder that gave its session up might get none back for its renewals.
+Instant Store::end_round(bool is_last, Instant deadline, Interrupt interrupt) {
+  if (is_last || database().is_connected()) backend_.count_kept_events(is_last, {deadline, interrupt});
+  if (is_last || !database().is_connected() || database().is_pooled()) return {};
+  return backend_.is_crowded({deadline, interrupt}) ? go_offline() : Instant();
+}
+
+// The pause is up to twice as long by chance, or those that have started together would log in together.
+Instant Store::go_offline() {
+  Connections::rest({}, {});
   if (database().is_pooled()) return {};
   const Duration pause = offline_pauses_.next();
   return BootClock::now() + pause + Duration(random_below(static_cast<std::uint64_t>(pause.count())));
+}
+
+Status Store::add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) {
+  const KeptConnection connection(*this);
+  std::deque<rules::Transaction> transactions;
+  std::vector<rules::Transaction*> all;
+  for (const NewMarker& marker : markers) {
+    transactions.push_back(
+        {{.key = marker.claim.lock.key, .once = marker.claim.once->key, .is_urgent = true},
+         [&](const rules::Record& record) { return rules::add_marker(record, marker.claim, marker.note); }});
+    all.push_back(&transactions.back());
+  }
+  rules::transact_all(backend_, all, {deadline, interrupt});
+  for (rules::Transaction& one : transactions) {
+    KLOCK_CHECK(one.outcome);
+    if (!*one.outcome)
+      KLOCK_CHECK(rules::transact(backend_, one.query, one.decide, {deadline, interrupt}, one.tries));
+  }
+  return {};
 }
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,

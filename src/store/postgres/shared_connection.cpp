@@ -43,9 +43,4 @@ std::shared_ptr<SharedConnection> SharedConnection::hand_over(User user) {
   return own;
 }
 
-void SharedConnection::take_back(SharedConnection& holder) {
-  std::swap(holder.database_, database_);
-  close_if_unused();
-}
-
 }  // namespace klock::postgres

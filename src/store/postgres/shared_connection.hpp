@@ -36,8 +36,6 @@ class SharedConnection {
   // Gives the session to a user that has got its lock, and goes on with a new one. If the user has left, as a
   // holder beyond the budget does, the session is closed, even if it was kept.
   std::shared_ptr<SharedConnection> hand_over(User user);
-  // Takes the session back from the result of hand_over(), which gets ours.
-  void take_back(SharedConnection& holder);
 
  private:
   struct Use {

@@ -6,6 +6,7 @@
 #include "lease/stored_json.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
+#include "store/redis/client/script_pipeline.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/query/event_log.hpp"
 #include "store/redis/query/expired_holds.hpp"
@@ -17,6 +18,7 @@
 #include "store/redis/schema/scripts.hpp"
 #include "store/redis/session/access_check.hpp"
 #include "store/redis/session/fallback_session.hpp"
+#include "store/redis/session/session_support.hpp"
 #include "store/redis/session/transaction_log.hpp"
 
 #include <algorithm>
@@ -44,10 +46,7 @@ class Store final : public LockStore,
 
   std::string describe() const override { return redis::describe(topology_); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    // Connections to further servers would be idle during a long hold, and a firewall might drop them.
-    const bool lends = claim.in_series && std::holds_alternative<RedisUrl>(topology_);
-    return std::make_unique<SessionAcquisition<FallbackSession>>(
-        session_for(std::move(claim), lends ? idle_ : IdleConnections()));
+    return std::make_unique<SessionAcquisition<FallbackSession>>(session_for(std::move(claim)));
   }
   std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
@@ -63,14 +62,16 @@ class Store final : public LockStore,
   Facets facets() override { return {this, this, this, this, this, this, this}; }
 
   bool is_kept() const override { return idle_.keeps(); }
-  void set_kept(bool is_kept) override { idle_ = is_kept ? IdleConnections::make() : IdleConnections(); }
+  void set_kept(bool is_kept) override {
+    idle_ = is_kept ? IdleConnections::make() : IdleConnections();
+    pipeline_.reset();
+  }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
   Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
                                     Interrupt interrupt) override;
-  Status add_marker(const Claim& claim, const std::string& note, Instant deadline,
-                    Interrupt interrupt) override;
+  Status add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) override;
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
                         Interrupt interrupt) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
@@ -106,9 +107,14 @@ class Store final : public LockStore,
 
  private:
   Io<std::vector<LockName>> known_locks(Instant deadline, Interrupt interrupt);
-  std::unique_ptr<FallbackSession> session_for(Claim claim, const IdleConnections& idle = {}) const {
+  std::unique_ptr<FallbackSession> session_for(Claim claim) {
     if (claim.job) claim.job->ends_late = std::holds_alternative<ClusterUrl>(topology_);
-    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)), idle);
+    if (!claim.is_pipelined)
+      return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
+    if (!pipeline_)
+      pipeline_ = std::make_shared<ScriptPipeline>(topology_, role_check(topology_, claim), idle_);
+    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)), idle_,
+                                             pipeline_);
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
   Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
@@ -121,7 +127,8 @@ class Store final : public LockStore,
   const Topology topology_;
   const std::string prefix_;
   const Scripting scripting_;
-  IdleConnections idle_;  // for requests that only read, and for Claim::in_series
+  IdleConnections idle_;  // for requests that only read, and for Claim::is_pipelined
+  std::shared_ptr<ScriptPipeline> pipeline_;
   // The check of the server's role for requests that only read; allow_stale_reads() relaxes it.
   RoleCheck role_check_;
 };
@@ -219,13 +226,16 @@ Status Store::clear_markers(const std::vector<MarkerName>& markers, Instant dead
   return {};
 }
 
-Status Store::add_marker(const Claim& claim, const std::string& note, Instant deadline, Interrupt interrupt) {
-  const std::string once = once_key(claim.lock.key, claim.once->key);
-  const std::string keep = std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count());
-  Client client(topology_, once, {}, RoleCheck{}, idle_);
-  KLOCK_CHECK(plain(
-      client.command({"SET", once, marker_json(claim.who, claim.once->is_fixed, note), "PX", keep, "NX"},
-                     deadline, interrupt)));
+Status Store::add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) {
+  std::vector<MarkerName> names;
+  for (const auto& [claim, note] : markers) names.push_back({claim.lock, claim.once->key});
+  const auto arguments = [&](std::size_t position) -> std::vector<std::string> {
+    const auto& [claim, note] = markers[position];
+    return {marker_json(claim.who, claim.once->is_fixed, note), "PX",
+            std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count()), "NX"};
+  };
+  KLOCK_CHECK(plain(LockReader(topology_, prefix_, {}, idle_)
+                        .send_for_markers("SET", names, deadline, interrupt, arguments)));
   return {};
 }
 
@@ -242,7 +252,8 @@ Status Store::extend_markers(const std::vector<MarkerName>& markers, Duration ke
   for (std::size_t i = 0; i < due.size(); ++i)
     if (!parse_marker({}, texts[i].text, 0).is_fixed) extended.push_back(due[i]);
   const std::string life = std::to_string(std::chrono::ceil<Milliseconds>(keep).count());
-  KLOCK_CHECK(plain(reader.send_for_markers("PEXPIRE", extended, deadline, interrupt, life)));
+  KLOCK_CHECK(plain(reader.send_for_markers("PEXPIRE", extended, deadline, interrupt,
+                                            [&](std::size_t) { return std::vector{life}; })));
   return {};
 }
 

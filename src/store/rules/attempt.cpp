@@ -161,6 +161,7 @@ class AttemptRule {
     Event& event = draft_.log(EventKind::acquired, hold);
     event.waited = waited();
     event.ttl = in_ms(hold.ttl);
+    if (claim_.in_series) event.scope = Event::Scope::statistics;
     Lease lease = lease_of(hold);
     lease.fence_restarted = restarts;
     return lease;

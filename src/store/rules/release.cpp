@@ -115,7 +115,15 @@ class ReleaseRule {
   void end_hold(Entry& hold, EventKind kind, RunResult result, const std::string& reason) {
     Entry logged = hold;
     if (kind == EventKind::forced) logged.stop = reply_.result.stop;
+    const bool is_quiet = end_.is_quiet && kind == EventKind::released;
+    if (claim_.in_series && !is_quiet) {
+      Event& start = draft_.log(EventKind::acquired, hold);
+      start.wall_us = hold.since.count();
+      start.waited = Milliseconds();
+      start.scope = Event::Scope::log;
+    }
     Event& event = draft_.log_end(kind, logged, result);
+    if (is_quiet) event.scope = Event::Scope::statistics;
     if (event.reason.empty()) event.reason = reason;
     event.found_done = end_.found_done;
     if (claim_.by_token) return end_for_others(draft_, hold);

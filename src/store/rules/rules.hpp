@@ -66,7 +66,7 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
 Decision<std::vector<Eviction>> evict(const Record& record, const EvictionRequest& request,
                                       std::span<const Holder> holders);
 
-// See MarkerStore::add_marker(). The record must have that marker, if it is stored.
+// See MarkerStore::add_markers(). The record must have that marker, if it is stored.
 Change add_marker(const Record& record, const Claim& claim, const std::string& note);
 
 // Only removes what has expired, and logs it, as each of the functions above does first.

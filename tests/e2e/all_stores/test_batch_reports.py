@@ -158,10 +158,10 @@ def test_of_two_lists_that_with_more_work_counts_and_of_a_dead_call_only_the_fai
 
 
 @pytest.mark.deep
-def test_a_call_whose_dispatcher_is_killed_still_stores_its_failures(on_local):
+def test_a_call_whose_guard_is_killed_still_stores_its_failures(on_local):
     call = await_output(each.start(on_local, ["bad", "slow"], *WORK), ["slow"])
-    assert shells.run(on_local, f"kill -9 {call.command}").status == 0
-    assert call.wait() == 137 and failed_items(on_local) == ["bad"]
+    assert shells.run(on_local, f"kill -9 {each.idle_guards(call)[0]}").status == 0
+    assert call.wait() == 71 and sorted(failed_items(on_local)) == ["bad", "slow"]
 
 
 @pytest.mark.deep

@@ -21,12 +21,12 @@ def days_of_mark(klock, item, key="done"):
 
 
 @on("local", "redis", "postgres", "sentinel", "cluster", "default")
-def test_a_second_call_does_only_what_is_left_and_logs_nothing_for_the_rest(anywhere):
+def test_a_second_call_does_only_what_is_left_and_no_success_is_logged(anywhere):
     first = each.run(anywhere, "cab", "echo")
     assert (first.status, first.out, first.err) == (0, "c\na\nb\n", "")
     second = each.run(anywhere, "abcd", "echo")
     assert (second.status, second.out, second.err) == (0, "d\n", "")
-    assert len(anywhere.run("log", "n:*").out.splitlines()) == 8
+    assert anywhere.run("log", "n:*").out == ""
     assert list(jobs(anywhere)) == ["n"] and story(anywhere) == ["ok", "exit 0", "exit 0"]
 
 
@@ -47,7 +47,7 @@ def test_three_calls_share_a_list_and_do_each_item_once(anywhere):
     calls = [each.start(anywhere, range(90), "-P2", "echo") for _ in range(3)]
     assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 3
     assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(90))
-    assert len(anywhere.run("log", "n:*").out.splitlines()) == 2 * 90
+    assert anywhere.run("log", "n:*").out == ""
 
 
 @everywhere

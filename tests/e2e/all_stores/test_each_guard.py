@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""A worker of `klock each` keeps its guard from item to item. A later item has all the protection of the first."""
-import contextlib
+"""A slot of `klock each` keeps its guard from item to item. A later item has all the protection of the first."""
 import json
 import os
 import signal
 
 import pytest
-from support import each, every_kind
-from support.each import GATED, STUBBORN, await_output, states, worker_of
+from support import each, every_kind, shells
+from support.each import GATED, STUBBORN, await_output, idle_guards, only_command, states
 from support.every_kind import on
-from support.proc import alive, children, guard_of, status_field, wait_until
-from support.runner import SHORT_LEASE
+from support.proc import alive, children, status_field, wait_until
+from support.runner import SHORT_LEASE, let_go
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
@@ -45,59 +44,61 @@ def test_each_item_gets_its_own_program_and_words_however_long_they_are(on_local
 
 
 @three_kinds
-def test_if_the_worker_dies_the_guard_stops_a_later_item_and_releases_that_lock(anywhere):
+def test_if_klock_dies_the_guards_stop_a_later_item_store_the_marks_and_release(anywhere):
     call = await_output(each.start(anywhere, [".", "..", "a"], "--ttl", "1h", "--record-command", "full", "-k", "0.3",
                                    "sh", "-c", STUBBORN, "{}"), [".", "..", "a"])
-    worker = worker_of(anywhere, "a")
-    (command,) = children(guard_of(worker))
-    os.kill(worker, signal.SIGKILL)
-    assert call.wait() == 123 and not alive(command.pid) and states(anywhere, [".", "..", "a"]) == ["done", "done", "pending"]
+    command = only_command(call)
+    call.send(signal.SIGKILL)
+    wait_until(lambda: anywhere.run("list", "--names").out == "", what="all locks are released")
+    assert not alive(command.pid) and states(anywhere, [".", "..", "a"]) == ["done", "done", "pending"]
     events = [json.loads(line) for line in anywhere.run("log", "--json", "n:*").out.splitlines()]
-    assert [event["name"] for event in events] == ["n:."] * 2 + ["n:.."] * 2 + ["n:a"] * 2
-    assert events[-1]["id"] == events[-2]["id"] and "klock was killed" in events[-1]["reason"]
+    assert [(event["name"], event["event"]) for event in events] == [("n:a", "acquired"), ("n:a", "released")]
+    assert events[0]["id"] == events[1]["id"] and "klock was killed" in events[1]["reason"]
 
 
 @pytest.mark.deep
 @on("redis", "postgres")
-def test_if_the_worker_is_frozen_a_later_item_is_stopped_before_its_lock_passes_on(anywhere):
+def test_if_klock_is_frozen_a_later_item_is_stopped_before_its_lock_passes_on(anywhere):
     call = await_output(each.start(anywhere, ".a", *SHORT_LEASE, "-c", STUBBORN), ".a")
-    worker = worker_of(anywhere, "a")
-    (command,) = children(guard_of(worker))
-    os.kill(worker, signal.SIGSTOP)
+    command = only_command(call)
+    call.send(signal.SIGSTOP)
     following = anywhere.run("run", "n:a", "-c", f"grep -qs '^State:.[^ZX]' /proc/{command.pid}/status && echo overlap; true")
-    os.kill(worker, signal.SIGCONT)
-    assert (following.status, following.out, call.wait()) == (0, "", 123)
+    call.send(signal.SIGCONT)
+    assert (following.status, following.out, call.wait()) == (0, "", 79) and states(anywhere, ".a") == ["done", "pending"]
 
 
-def idle_worker(klock):
-    """(call, worker, guard) after the item a. The dispatcher is frozen, so that the worker gets no further item."""
-    call = await_output(each.start(klock, "ab", "-c", GATED), "a")
-    worker = worker_of(klock, "a")
-    guard = guard_of(worker)
-    os.kill(call.command, signal.SIGSTOP)
-    for item in "ab":
-        klock.let(item)
-    wait_until(lambda: states(klock, "a") == ["done"] and klock.is_free("n:a"), what="the first item is done")
-    return call, worker, guard
+@three_kinds
+def test_an_item_that_succeeds_while_klock_is_frozen_gets_its_mark_when_klock_is_killed(anywhere):
+    call = await_output(each.start(anywhere, "ab", "-c", GATED), "a")
+    command = only_command(call)
+    call.send(signal.SIGSTOP)
+    anywhere.let("a")
+    wait_until(lambda: command.ppid in idle_guards(call), what="the command has ended")
+    call.send(signal.SIGKILL)
+    wait_until(lambda: anywhere.run("list", "--names").out == "", what="all locks are released")
+    assert states(anywhere, "ab") == ["done", "pending"] and not alive(command.ppid)
 
 
 @three_kinds
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM])
 def test_a_signal_to_the_guard_between_two_items_costs_no_item(anywhere, number):
-    call, _, guard = idle_worker(anywhere)
-    with contextlib.suppress(ProcessLookupError):  # an idle worker ends its guard after a second
-        os.kill(guard, number)
-    wait_until(lambda: not alive(guard) or (number != signal.SIGKILL and not int(status_field(guard, "ShdPnd") or "0", 16) and
+    holder = anywhere.hold("n:b")
+    call = await_output(each.start(anywhere, "ab", "echo"), "a")
+    wait_until(lambda: states(anywhere, "a") == ["done"], what="the first item is done")
+    guard = idle_guards(call)[1]
+    os.kill(guard, number)
+    wait_until(lambda: not alive(guard) or (number != signal.SIGKILL and not int(status_field(guard, "ShdPnd") or "0", 16) >> number - 1 & 1 and
                                             status_field(guard, "State")[:1] in "ST"), what="the guard has got the signal")
-    os.kill(call.command, signal.SIGCONT)
+    let_go(holder)
     assert (call.wait(), call.out, call.err) == (0, "a\nb\n", "")
 
 
-@three_kinds
-def test_if_the_worker_dies_between_two_items_its_guard_ends_and_releases_nothing(anywhere):
-    call, worker, guard = idle_worker(anywhere)
-    os.kill(worker, signal.SIGKILL)
-    wait_until(lambda: not alive(guard), what="the end of the guard")
-    os.kill(call.command, signal.SIGCONT)
-    call.wait()
-    assert "killed" not in anywhere.run("log", "n:*").out and states(anywhere, "a") == ["done"]
+def test_the_processes_that_items_leave_behind_are_reaped(on_local):
+    line = 'case $1 in last) ' + GATED + ';; *) sleep 0.01 & esac'
+    call = await_output(each.start(on_local, [*range(20), "last"], "-P2", "-c", line), ["last"])
+    wait_until(lambda: all(one.comm == "lock-guard" and one.state != "Z" for one in children(call.pid)), what="only guards are left")
+
+
+def test_commands_and_their_output_keep_the_umask_while_klock_creates_lock_files(on_local):
+    done = shells.run(on_local, "umask 077; seq 300 | klock each -P8 --output-dir out n -c 'umask; sleep 0.01 &'; cat out/* | uniq; stat -c %a out/* | uniq")
+    assert (done.out.split(), done.err) == (["0077", "600"], "")

@@ -104,11 +104,11 @@ def test_the_counts_are_stored_however_long_the_failed_item_is(on_local):
     assert stored(on_local)[-1].startswith("klock: n: 0 done now, ") and stored(on_local)[-1].endswith("...': exit 1")
 
 
-def test_the_failures_are_stored_even_if_the_dispatcher_is_killed(on_local):
+def test_the_failures_are_stored_even_if_the_guard_is_killed(on_local):
     call = await_output(each.start(on_local, "Xa", "-c", 'test "$KLOCK_ITEM" != X || exit 3; ' + GATED), "a")
     wait_until(lambda: on_local.state("n:a")["holders"], what="the item runs")
-    os.kill(call.command, signal.SIGKILL)
-    assert call.wait() == 137 and stored(on_local)[-1].endswith("1 failed, 1 left; the last to fail was 'X': exit 3")
+    os.kill(each.idle_guards(call)[0], signal.SIGKILL)
+    assert call.wait() == 71 and "'X' has failed: exit 3" in stored(on_local)[0] and "2 failed, 0 left" in stored(on_local)[-1]
 
 
 @pytest.mark.every_case

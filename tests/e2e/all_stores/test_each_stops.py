@@ -6,9 +6,9 @@ import signal
 
 import pytest
 from support import each, every_kind, shells
-from support.each import GATED, STUBBORN, await_output, states, worker_of
+from support.each import GATED, STUBBORN, await_output, idle_guards, only_command, states
 from support.every_kind import on
-from support.proc import children, close_terminal, descendants, guard_of, holds_for, process, wait_until
+from support.proc import close_terminal, descendants, holds_for, wait_until
 from support.records import pause, story
 from support.rights import KEYS, rights
 from support.runner import SHORT_LEASE, let_go
@@ -97,12 +97,12 @@ def test_with_tree_an_item_lasts_until_its_daemon_has_ended(on_local):
 
 
 @three_kinds
-@pytest.mark.parametrize("victim, status", [("klock", 137), ("guard", 71), ("dispatcher", 137), ("worker", 123)])
+@pytest.mark.parametrize("victim, status", [("klock", 137), ("guard", 71), ("item's guard", 123)])
 def test_after_the_death_of_a_process_the_name_is_held_until_the_item_has_stopped(anywhere, victim, status):
     call = await_output(each.start(anywhere, "a", "-k", "0.3", "-c", STUBBORN), "a")
-    worker = worker_of(anywhere, "a")
-    following = anywhere.next_holder_sees(children(guard_of(worker))[0].pid)
-    os.kill({"klock": call.pid, "guard": guard_of(call.pid), "dispatcher": call.command, "worker": worker}[victim], signal.SIGKILL)
+    command = only_command(call)
+    following = anywhere.next_holder_sees(command.pid)
+    os.kill({"klock": call.pid, "guard": idle_guards(call)[0], "item's guard": command.ppid}[victim], signal.SIGKILL)
     assert (call.wait(), following.wait(), following.out) == (status, 0, "") and states(anywhere, "a") != ["done"]
 
 
@@ -123,7 +123,7 @@ def test_the_item_of_a_dead_host_is_taken_over(anywhere):
 @on("redis", "postgres")
 def test_the_items_of_a_frozen_call_stop_before_the_name_passes_on(anywhere):
     call = await_output(each.start(anywhere, "ab", *SHORT_LEASE, "-c", STUBBORN), "a")
-    following = anywhere.next_holder_sees(children(guard_of(worker_of(anywhere, "a")))[0].pid)
+    following = anywhere.next_holder_sees(only_command(call).pid)
     call.send(signal.SIGSTOP)
     assert (following.wait(), following.out) == (0, "")
     call.send(signal.SIGCONT)
@@ -132,7 +132,7 @@ def test_the_items_of_a_frozen_call_stop_before_the_name_passes_on(anywhere):
 
 def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgres, postgres):
     with PausingProxy(postgres, b"marked AS") as proxy:
-        call = each.start(on_postgres, "ab", "echo", env={"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{proxy.port}")})
+        call = each.start(on_postgres, "ab", "--max-failures", "1", "echo", env={"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{proxy.port}")})
         wait_until(proxy.holds.is_set, what="the release is on its way")
         call.send(signal.SIGTERM)
         assert holds_for(lambda: call.status is None, 0.5)
@@ -141,8 +141,8 @@ def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgr
 
 
 def test_a_mark_that_cannot_be_written_ends_the_call(on_local, local_directory):
-    done = each.run(on_local, "ab", "-c", f"echo $KLOCK_ITEM; mkdir {local_directory}/klock:n:a%0Adone.once")
-    assert (done.status, done.out) == (74, "a\n") and "not confirmed" in done.err
+    done = each.run(on_local, "abc", "-c", f"echo $1; mkdir {local_directory}/klock:n:a%0Adone.once || sleep 1")
+    assert (done.status, done.out) == (74, "a\nb\n") and "not confirmed" in done.err
 
 
 @pytest.mark.every_case
@@ -154,14 +154,14 @@ def test_without_the_store_no_item_runs(on_redis, redis, how):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("how, status, output", [("fail", 69, "a\n"), ("wait", 0, "a\nb\nc\n")])
-def test_an_outage_between_items_ends_the_call_unless_it_is_to_wait(make_klock, redis, how, status, output):
+@pytest.mark.parametrize("how", ["fail", "wait"])
+def test_a_call_goes_on_after_an_outage_between_items(make_klock, redis, how):
     with PausingProxy(redis, b"{klock:n:b}:fence") as proxy:
-        call = each.start(make_klock(proxy.url), "abc", "--if-unavailable", how, "--store-timeout", "2", "echo")
-        wait_until(lambda: call.err, timeout=10, what="the outage is reported")
-        assert call.out == "a\n"
+        call = each.start(make_klock(proxy.url), "abc", "--if-unavailable", how, "--store-timeout", "1", "echo")
+        wait_until(proxy.holds.is_set, what="the request is held back")
+        assert holds_for(lambda: call.out == "a\n", 3)
         proxy.go_on.set()
-        assert (call.wait(30), "".join(sorted(call.out.splitlines(True)))) == (status, output)
+        assert (call.wait(30), call.out) == (0, "a\nb\nc\n")
 
 
 def test_a_redis_user_who_may_only_lock_shares_items_and_obeys_a_pause(on_redis, redis, make_klock):
@@ -176,13 +176,12 @@ def test_a_redis_user_who_may_only_lock_shares_items_and_obeys_a_pause(on_redis,
 
 
 @three_kinds
-def test_a_worker_gathers_no_descriptors_or_threads(anywhere):
-    for item in range(40):
+def test_a_call_gathers_no_descriptors_or_threads(anywhere):
+    for item in range(100):
         anywhere.let(str(item))
-    call = await_output(each.start(anywhere, [*range(40), "last"], "-c", GATED), [*map(str, range(40)), "last"])
-    (worker,) = children(call.command)
-    assert len(os.listdir(f"/proc/{worker.pid}/fd")) < 30 and len(os.listdir(f"/proc/{worker.pid}/task")) < 5
-    assert process(worker.pid).comm == process(call.pid).comm
+    call = await_output(each.start(anywhere, [*range(100), "last"], "-c", GATED), [*map(str, range(100)), "last"])
+    wait_until(lambda: len(os.listdir(f"/proc/{call.pid}/fd")) < 35, what="the locks of the other items are closed")
+    assert len(os.listdir(f"/proc/{call.pid}/task")) < 10
 
 
 def test_a_terminal_shows_the_progress_and_ctrl_c_leaves_no_mark(on_local):

@@ -157,11 +157,31 @@ def test_a_lease_that_ends_during_the_flush_withholds_no_mark(odd):
 @pytest.mark.deep
 @everywhere
 def test_a_call_that_is_forced_during_the_flush_of_an_item_still_marks_it(odd):
-    call = each.start(odd, "ab", "-k", "0.1", "echo")
+    call = each.await_output(each.start(odd, ".b", "-k", "0.1", "-c", each.GATED), ".b")
     await_flush(odd)
-    os.unlink(f"{odd.directory}/flushing")
     odd.start("force-release", "--yes", "n")
-    await_flush(odd)  # The worker has been killed, and the call flushes again.
-    assert each.states(odd, "a") != ["done"]
+    wait_until(lambda: "'b' has failed" in call.err, what="the other item is stopped")
+    assert each.states(odd, ".") == ["running"]
     odd.let("flushed")
-    assert (call.wait(), call.out, each.states(odd, "ab")) == (79, "a\n", ["done", "pending"])
+    assert (call.wait(), each.states(odd, ".b")) == (79, ["done", "pending"])
+
+
+@everywhere
+def test_one_flush_serves_many_items_and_none_starts_while_a_mark_is_two_seconds_late(odd):
+    call = each.start(odd, range(1000), "-c", "echo $1; sleep 0.02")
+    await_flush(odd)
+    wait_until(lambda: holds_for(lambda out=call.out: call.out == out, 0.5), what="no further item starts")
+    started = len(call.out.split())
+    assert 1 < started <= 102 and set(each.states(odd, range(started))) == {"running"}
+    call.send(signal.SIGTERM)
+    odd.let("flushed")
+    assert call.wait() == 143 and each.states(odd, range(started + 1)) == ["done"] * started + ["pending"]
+
+
+@everywhere
+def test_with_max_failures_an_item_starts_only_when_the_one_before_has_its_mark(odd):
+    call = each.start(odd, "ab", "--max-failures", "1", "echo")
+    await_flush(odd)
+    assert holds_for(lambda: call.out == "a\n", 0.5)
+    odd.let("flushed")
+    assert (call.wait(), call.out) == (0, "a\nb\n")

@@ -152,7 +152,7 @@ def keeper_of_a_file(klock):
     wait_until(lambda: not held(klock), 10, "the file's name is released")
 
 
-def each_and_its_workers(klock):
+def each_call(klock):
     call = each.start(klock, "abc", *LEASE, "-c", each.GATED)
     for started in "a", "ab":
         each.await_output(call, started)
@@ -164,10 +164,10 @@ def each_and_its_workers(klock):
     assert (call.wait(20), call.err) == (0, "") and each.states(klock.admin, "abc") == ["done"] * 3
 
 
-def guard_of_a_worker(klock):
+def guard_of_a_call(klock):
     call = each.await_output(each.start(klock, ".a", *LONG_LEASE, "-c", each.GATED), ".a")
     renew(klock)
-    os.kill(each.worker_of(klock.admin, "a"), signal.SIGKILL)
+    call.send(signal.SIGKILL)
     await_free(klock, "n:a")
     call.wait(20)
     assert not re.search(ABOUT_LOGINS, call.err)
@@ -199,7 +199,7 @@ def log_follow(klock):
 
 # The guard of a keeper never logs in.
 PROCESSES = [holder, holder_at_its_release, waiter, guard, keeper, keeper_of_a_file, wait, watch, log_follow]
-OF_EACH = [each_and_its_workers, guard_of_a_worker]
+OF_EACH = [each_call, guard_of_a_call]
 TABLE = {"redis": PROCESSES + OF_EACH, "postgres": PROCESSES + OF_EACH, "sentinel": PROCESSES + OF_EACH, "cluster": PROCESSES + OF_EACH,
          "redlock": PROCESSES, "plain": [holder_at_its_release, waiter, guard]}
 
@@ -361,3 +361,15 @@ def test_while_the_read_hangs_the_job_is_stopped_before_its_lock_passes_on(klock
     klock.login.cut()
     assert (successor.wait(20), successor.out) == (0, "") and "DELAYED" in (here / "trace").read_text()
     assert job.wait(30) in (79, 143) and "next" not in job.out
+
+
+@on_both
+def test_a_call_goes_on_if_the_file_is_renewed_late(klock):
+    call = each.await_output(each.start(klock, "a.", "-c", each.GATED), "a")
+    password = new_password()
+    klock.login.accept(password)
+    klock.login.cut()
+    klock.let("a")
+    wait_until(lambda: klock.login.refusals() >= 6 or call.status is not None, 20, "the old password is refused several times")
+    replace(klock.login.file, password + "\n")
+    assert (call.wait(30), call.out, each.states(klock.admin, "a.")) == (0, "a\n.\n", ["done"] * 2), call.err

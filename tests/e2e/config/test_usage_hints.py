@@ -152,8 +152,8 @@ def test_a_word_that_became_the_name(on_local, words, status, advice):
 
 @pytest.mark.every_case
 @pytest.mark.parametrize("option, advice", [
-    ("-i", "write {} for the item"), ("--replace=%", "use -I STR"), ("-n1", "gets one item"), ("-0n10", "gets one item"),
-    ("-L 1", "gets one item"), ("--max-args=1", "gets one item"), ("-a list", "<FILE"), ("--halt now,fail=1", "--max-failures"),
+    ("-i", "write {} for the item"), ("--replace=%", "use -I STR"), ("-0n10", "--max-args N"),
+    ("-L 1", "--max-args N"), ("-a list", "<FILE"), ("--halt now,fail=1", "--max-failures"),
     ("--joblog log", "the store keeps the marks"), ("--resume", "the same line again"), ("--jobs 4", "-P N"), ("--force", "--clear")])
 def test_an_option_of_xargs_or_parallel_gets_advice_before_and_after_the_name(on_local, option, advice):
     for words in [*option.split(), "n"], ["n", *option.split()]:

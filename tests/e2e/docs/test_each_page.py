@@ -36,7 +36,7 @@ def effects(kitchen, line, folder):
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 7
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 8
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
@@ -60,6 +60,12 @@ def test_each_picture_and_each_database_gets_a_file_of_its_own(kitchen):
     kitchen.program("pg_dump", 'echo "$1"')
     done = kitchen.shell("mkdir backup; touch 'a b.png'; echo 'my app' >databases; " + example("webp") + "ls *.webp; zcat 'backup/my app.gz'")
     assert (done.status, done.out, done.err) == (0, "a b.webp\nmy app\n", "")
+
+
+def test_the_lines_with_max_args_do_each_item(kitchen):
+    kitchen.shell("seq 600 >ids; printf 'a b\\nc\\n' >files; printf '#!/bin/sh\\necho $#\\n' >reindex; cp /bin/echo thumb; chmod +x reindex")
+    done = kitchen.shell(example("reindex") + example("thumbs"))
+    assert (done.status, done.out, done.err) == (0, "500\n100\na b\nc\n", "")
 
 
 def test_the_table_of_placeholders_is_true(kitchen):

@@ -87,7 +87,8 @@ MADE = {
 # Where another user's file is, and what root runs. The file stays as it is.
 IN_THE_WAY = {
     "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
-    "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true")],
+    "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true"),
+                       ("here/events.log.items", "echo a | klock each --url local:/var/lib/work/here n true")],
     "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
     "report_files.cpp": [("here/a~b.report", f"touch -hd 2001-01-01 here/*; echo a | {HERE.replace('run', 'each')} n false || true")],
     "newest_file.cpp": [("here/klock:n.last", f"! {HERE} --latest n true"), ("here/a.last", f"{HERE} --latest n true")],
@@ -96,6 +97,7 @@ IN_THE_WAY = {
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
     "accounts.cpp": [(f"{ACCOUNTS}/notes", "klock run n true; klock jobs")],
+    "hold_label.cpp": [],  # its files are in memory
     "caller_stderr.cpp": [],  # it creates no file: see scripts/test_keeper_messages.py
 }
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The workers of `klock each` keep their connections from item to item, as far as the budget allows."""
+"""A call of `klock each` has one connection, as far as the budget allows."""
 import pytest
 from support import each, shells
 from support.each import GATED, await_output
@@ -23,21 +23,16 @@ def test_many_items_need_few_logins_and_cause_no_error_in_the_server(on_postgres
     assert log.count("connection authorized") < 10 and "ERROR" not in log and "could not" not in log
 
 
-def test_more_workers_than_the_server_has_connections_keep_to_a_third(on_postgres, postgres):
+def test_more_items_at_once_than_the_server_has_connections_need_one(on_postgres, postgres):
     items = [f"i{number}" for number in range(64)]
     call = each.start(on_postgres, items, "-P64", "--ttl", "1h", "-c", 'echo "$KLOCK_ITEM"; exec sleep 1000')
     await_output(call, items)
-    wait_until(lambda: holds_for(lambda: int(postgres.psql(KEPT)) <= 20, 1), what="few stay connected")
+    wait_until(lambda: holds_for(lambda: postgres.psql(KEPT) == "1", 1), what="one stays connected")
     assert "FATAL" not in postgres.log().partition("user=app")[2] and call.err == ""
 
 
-def test_idle_workers_and_an_idle_dispatcher_give_their_connections_up(on_postgres, postgres):
-    await_output(each.start(on_postgres, ["a", ".", "..", "/"], "-P4", "-c", GATED), ["a", ".", "..", "/"])
-    wait_until(lambda: postgres.psql(SESSIONS) == "2", what="only the call and one item are connected")
-
-
 @pytest.mark.deep
-def test_a_worker_hears_of_a_stop_over_the_connection_of_its_earlier_item(on_postgres):
+def test_each_item_hears_of_a_stop_although_its_lease_is_long(on_postgres):
     call = await_output(each.start(on_postgres, "ab", "--ttl", "1h", "-c", GATED), "a")
     assert on_postgres.run("force-release", "--yes", "n:a").status == 0
     await_output(call, "ab")
@@ -75,24 +70,15 @@ def test_more_items_run_at_once_than_a_pooler_has_sessions_and_may_use_the_pool(
 
 @pytest.mark.deep
 @pytest.mark.parametrize("adds_host", [0, 1])
-def test_the_items_of_a_small_call_keep_their_sessions_when_later_runs_fill_the_pool(make_klock, make_pgbouncer, postgres, adds_host):
+def test_a_call_keeps_its_session_when_later_runs_fill_the_pool(make_klock, make_pgbouncer, postgres, adds_host):
     pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 5, "application_name_add_host": adds_host})
     klock = make_klock(pooler.url)
     call = await_output(each.start(klock, "ab", "-P2", *SHORT_LEASE, "-c", GATED), "ab")
-    assert holds_for(lambda: call.status is None, 3), "the items decide after two seconds"
-    later = [klock.start("run", "--store-timeout", "1h", f"other{number}", "-c", "echo up; exec sleep 1000") for number in range(4)]
-    wait_until(lambda: sum(bool(run.out) for run in later) >= 2, what="the pool is full")
+    assert holds_for(lambda: call.status is None, 3), "a waiter would give its session back after two seconds"
+    later = [klock.start("run", "--store-timeout", "1h", f"other{number}", "-c", "echo up; exec sleep 1000") for number in range(6)]
+    wait_until(lambda: sum(bool(run.out) for run in later) >= 4, what="the pool is full")
     assert holds_for(lambda: not call.err, 1.5 * SHORT_TTL), call.err
-    assert sum(bool(run.out) for run in later) == 2
+    assert sum(bool(run.out) for run in later) == 4
     for item in "ab":
         klock.let(item)
     assert (call.wait(30), call.err) == (0, "")
-
-
-@pytest.mark.deep
-def test_the_items_of_a_large_call_leave_klock_at_most_four_sessions_of_a_pooler(make_klock, make_pgbouncer, postgres):
-    pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 20})
-    call = await_output(each.start(make_klock(pooler.url), "abcdefgh", "-P8", "--ttl", "1h", "-c", GATED), "abcdefgh")
-    in_use = SESSIONS + " AND application_name = 'klock'"
-    wait_until(lambda: holds_for(lambda: int(postgres.psql(in_use)) <= 4, 1), timeout=20, what="the others have given way")
-    assert (call.status, call.err) == (None, "")

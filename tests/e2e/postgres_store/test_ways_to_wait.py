@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Whatever a process waits for, it keeps to the budget of connections and logins, and replaces a silent connection."""
 import math
-import subprocess
 import time
 from typing import NamedTuple
 
@@ -62,7 +61,6 @@ WAYS = {
     "each with a running item": Way("klock acquire --for 1h n:a",
                                     f"printf '%s\\n' a own$$ | klock each -P2 n -c '{UNTIL_OPEN}'",
                                     "touch open; klock force-release --yes n:a", kept=2 * LIMIT // 3),
-    # Only the call keeps its session. An item notices the stop request although its lease is an hour.
     "items behind a pooler": Way("echo up", f"seq {WAITERS} | klock each -P{WAITERS} --ttl 1h n -c 'exec sleep 1000'; test $? = 123",
                                  f"seq {WAITERS} | xargs -P0 -I% klock force-release --yes -w 15 n:%", waiters=1, kept=1, pooled=True),
 }
@@ -84,28 +82,17 @@ def keeps_budget(server, way):
             logins(server) - before <= WAITERS * math.ceil((time.monotonic() - begun) / 0.75))
 
 
-def add_sessions(klock, server, count):
-    """Idle sessions that count as klock's. They use the socket, so KEPT leaves them out."""
-    for _ in range(count):
-        klock.start_program(*server.psql_command(user="app"), env={"PGAPPNAME": "klock"}, stdin=subprocess.PIPE)
-    wait_until(lambda: server.sessions() >= count, what="they are connected")
-
-
 @pytest.mark.parametrize("way", WAYS.values(), ids=WAYS)
 def test_waiters_keep_the_budget_and_outlive_silent_connections(on_postgres, postgres, make_pgbouncer, way):
     assert on_postgres.run("run", "first", "true").status == 0
-    # An item keeps its pooled session if klock has at most four. On a busy host the items decide one after another, and
-    # without other sessions the last three would find that few.
-    others = 4 if way.pooled else 0
-    postgres.psql(f"ALTER ROLE app CONNECTION LIMIT {LIMIT + others}")
-    add_sessions(on_postgres, postgres, others)
+    postgres.psql(f"ALTER ROLE app CONNECTION LIMIT {LIMIT}")
     blocker = shells.start(on_postgres, way.block)
     wait_until(lambda: blocker.out, what="the way is blocked")
     with Firewall((make_pgbouncer(postgres, SESSION_MODE) if way.pooled else postgres).port) as firewall:
         env = {"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{firewall.port}")}
         before = logins(postgres)
         waiters = [shells.start(on_postgres, way.wait, env=env) for _ in range(way.waiters)]
-        wait_until(lambda: logins(postgres) >= before + WAITERS, what="all have asked")
+        wait_until(lambda: logins(postgres) >= before + way.waiters, what="all have asked")
         wait_until(lambda: keeps_budget(postgres, way), timeout=15, what="few stay connected, and they seldom log in")
         assert [waiter.status for waiter in waiters] == [None] * way.waiters
 

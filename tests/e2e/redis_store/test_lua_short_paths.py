@@ -7,7 +7,7 @@ import socket
 import subprocess
 
 import pytest
-from support import shells
+from support import each, shells
 from support.proc import SLOW, wait_until
 from support.servers import Proxy, commands, encoded
 
@@ -124,6 +124,12 @@ def test_runs_store_the_same_values_on_both_paths(compare_paths):
         assert klock.run("run", "--ttl", "77s", "--expect", "1h", "n", "true").status == 0
         assert klock.run("run", "-n", "-m", "why", "n", "false").status == 1
         assert klock.run("run", "--on-gone", "lost", "n", "true").status == 0
+
+
+def test_marked_runs_and_items_store_the_same_values_on_both_paths(compare_paths):
+    with compare_paths(short_calls=7) as klock:
+        assert [klock.run("run", "--once", "k", "n", "echo").out for _ in range(2)] == ["\n", ""]
+        assert each.run(klock, "abc", "test", "b", "!=").status == 123
 
 
 def test_a_script_s_hold_and_a_detached_hold_store_the_same_values_on_both_paths(compare_paths):

@@ -3,7 +3,7 @@
 import json
 import tempfile
 
-from .proc import wait_until
+from .proc import children, wait_until
 
 # Prints its item, and ends when a file of that name exists. So the items . and .. end at once.
 GATED = 'echo "$KLOCK_ITEM"; until test -e "$KLOCK_ITEM"; do sleep 0.02; done'
@@ -34,8 +34,15 @@ def states(klock, items, *words):
     return [item["state"] for item in json.loads(run(klock, items, "--dry-run", "--json", *words).out)]
 
 
-def worker_of(klock, item):
-    return klock.state(f"n:{item}")["holders"][0]["pid"]
+def only_command(call):
+    """The process of the one item that is running. Its parent is the item's guard."""
+    (command,) = [one for guard in children(call.pid) for one in children(guard.pid)]
+    return command
+
+
+def idle_guards(call):
+    """The first is that of the call, which never has a command."""
+    return [guard.pid for guard in children(call.pid) if guard.comm == "lock-guard" and not children(guard.pid)]
 
 
 def drain(klock, *words):

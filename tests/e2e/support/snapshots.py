@@ -54,7 +54,9 @@ class Files:
 
     def load(self, entries):
         for entry in entries:
-            path, mode = self._root / entry["path"], int(entry["mode"], 8)
+            place, mode = self._root / entry["path"], int(entry["mode"], 8)
+            # A process that is under way must find a file whole, and may remove it at once.
+            path = place.with_name(".loading") if stat.S_ISREG(mode) else place
             if stat.S_ISLNK(mode):
                 path.symlink_to(entry["link"])
             elif stat.S_ISDIR(mode):
@@ -69,6 +71,8 @@ class Files:
             if not stat.S_ISLNK(mode):
                 path.chmod(stat.S_IMODE(mode))
             os.utime(path, (entry["time"], entry["time"]), follow_symlinks=False)
+            if path != place:
+                path.rename(place)
 
 
 class DefaultStore(Files):

@@ -335,6 +335,19 @@ class LogAndStatistics:
 
 
 @fact
+class LogOfItems:
+    def make(store):
+        needs(store.klock, "each", "--max-args")
+        assert each.run(store.klock, "abc", "test", "b", "!=", name="thumbs").status == 123
+
+    def check(store, _):
+        events = [json.loads(line) for line in do(store.klock, "log", "--json", "thumbs:*").out.splitlines()]
+        assert [part(event, "name", "event", "host") for event in events] == [("thumbs:b", kind, HOST) for kind in ("acquired", "released")]
+        (group,) = shown(store.klock, "stats", "thumbs")
+        assert part(group, "acquired", "released", "succeeded", "failed", "expired") == (4, 4, 2, 2, 0)
+
+
+@fact
 class Results:
     def make(store):
         needs(store.klock, "stats", "--expect")

@@ -13,8 +13,9 @@ namespace {
 
 // The words of `command` are separated by tabs. A first word "-c" stands for that option.
 Result<ItemLine> line_of(const std::string& command, const std::optional<std::string>& placeholder = {},
-                         const char* shell = "/bin/sh") {
+                         const char* shell = "/bin/sh", std::size_t max_args = 1) {
   EachRequest request;
+  request.max_args = max_args;
   request.name = "n";
   request.placeholder = placeholder;
   if (command.starts_with("-c\t"))
@@ -26,7 +27,7 @@ Result<ItemLine> line_of(const std::string& command, const std::optional<std::st
 
 std::string expanded(const Result<ItemLine>& line, const std::string& item) {
   if (!line) return "refused";
-  return line->check(item) ? join(line->words_for(item), "\t") : "fails";
+  return line->check(item) ? join(line->words_for({item}), "\t") : "fails";
 }
 
 // The expected parts are those of GNU parallel.
@@ -49,6 +50,24 @@ TEST(ItemLine, TheItemIsAppendedOnlyToACommandWithoutAPlaceholder) {
   EXPECT_EQ(expanded(line_of("x\t{}", "%"), "a"), "x\t{}\ta");
   EXPECT_EQ(expanded(line_of("sh\t-c\tx \"$1\"\t_"), "a b"), "sh\t-c\tx \"$1\"\t_\ta b");
   EXPECT_EQ(expanded(line_of("-c\tx"), "a"), "x");
+}
+
+std::string expanded_for_two(const std::string& command) {
+  const auto line = line_of(command, {}, "/bin/sh", 2);
+  return line ? join(line->words_for({"a b", "c"}), "\t") : "refused";
+}
+
+TEST(ItemLine, SeveralItemsAreAppendedOrReplaceAWholeWord) {
+  EXPECT_EQ(expanded_for_two("x\ty"), "x\ty\ta b\tc");
+  EXPECT_EQ(expanded_for_two("cp\t{}\tto"), "cp\ta b\tc\tto");
+  EXPECT_EQ(expanded_for_two("sh\t-c\tx \"$@\""), "sh\t-c\tx \"$@\"\tsh\ta b\tc");
+  EXPECT_EQ(expanded_for_two("sh\t-c\tx \"$@\"\t_"), "sh\t-c\tx \"$@\"\t_\ta b\tc");
+}
+
+TEST(ItemLine, ALineThatWouldSeeOnlyOneOfSeveralItemsIsRefused) {
+  for (const char* const command : {"x\t{.}", "x\t--in={}", "-c\tx {}", "-c\tx \"$1\"",
+                                    "-c\tx \"$@\" $KLOCK_ITEM", "sh\t-c\tx \"$1\"\t_", "fish\t-c\tx $argv"})
+    EXPECT_EQ(expanded_for_two(command), "refused") << command;
 }
 
 TEST(ItemLine, TheScriptOfAShellIsFoundBehindWrappersAndOptions) {

@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/list/file_state.hpp"
 
-#include "util/threads/thread.hpp"
-
 #include <fcntl.h>
 #include <sys/stat.h>
 
 #include <cerrno>
-#include <future>
 
 namespace klock {
 
@@ -50,17 +47,6 @@ FileState current_file_state(std::string_view path) {
   // Filters of system calls answer with one of these errors, and glibc turns ENOSYS into EINVAL.
   const bool may_be_refused = errno == ENOSYS || errno == EINVAL || errno == EPERM || errno == EACCES;
   return may_be_refused ? cached_file_state(path) : FileState{errno};
-}
-
-FileState file_state_in_time(std::string_view path) {
-  const auto state = std::make_shared<std::promise<FileState>>();
-  std::future<FileState> answer = state->get_future();
-  Thread thread;
-  if (thread.start([state, name = std::string(path)] { state->set_value(current_file_state(name)); }) != 0)
-    return current_file_state(path);
-  if (answer.wait_for(std::chrono::seconds(5)) == std::future_status::ready) return answer.get();
-  thread.detach();
-  return {ETIMEDOUT};
 }
 
 }  // namespace klock

@@ -34,8 +34,5 @@ bool is_other_file(std::string_view note, const FileState& file);
 // server of a network file system, unless statx(2) is refused.
 FileState cached_file_state(std::string_view path);
 FileState current_file_state(std::string_view path);
-// Like current_file_state(), but gives the error ETIMEDOUT after five seconds, and then leaves a thread
-// behind.
-FileState file_state_in_time(std::string_view path);
 
 }  // namespace klock

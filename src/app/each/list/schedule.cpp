@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/list/schedule.hpp"
 
+#include <algorithm>
+#include <numeric>
+
 namespace klock {
 namespace {
 
 // An inspection also finds a pause, which has to take effect within a second.
 constexpr Duration k_inspection_life = std::chrono::milliseconds(250);
 constexpr std::size_t k_least_window = 16;
-// More logins at once could fill a server before any worker has seen that it is crowded.
-constexpr std::size_t k_most_attempts = 8;
+constexpr Duration k_flush_interval = std::chrono::milliseconds(100);
+// This bounds the work that the death of the host repeats.
+constexpr Duration k_longest_without_mark = std::chrono::seconds(2);
 // The first recount comes in time for the first report.
 constexpr Duration k_first_recount = std::chrono::milliseconds(1800);
 constexpr Duration k_recount_interval = std::chrono::seconds(10);
 constexpr Duration k_longest_recount = std::chrono::seconds(2);
-constexpr Duration k_after_own_item = std::chrono::milliseconds(100);
+constexpr Duration k_after_own_item = 2 * k_flush_interval;
 
 template <class Range>
 Items first_items(const Range& items, std::size_t most) {
@@ -33,37 +37,72 @@ std::string_view take_first(std::deque<std::string_view>& items) {
 
 }  // namespace
 
-Schedule::Schedule(std::span<const std::string_view> items, std::size_t parallel,
-                   std::optional<Duration> patience, std::optional<std::size_t> most_failures)
-    : parallel_(parallel),
-      patience_(patience),
-      most_failures_(most_failures),
-      tally_(items),
-      unread_(items),
-      window_(k_least_window) {}
+Schedule::Schedule(std::span<const std::string_view> items, const ScheduleLimits& limits)
+    : items_(items), limits_(limits), tally_(items), unread_(items), window_(k_least_window) {}
 
 Schedule::Step Schedule::next_step(Instant now) const {
   using enum Step::Kind;
-  if (is_last_recount_) return {is_recounting() ? recount : finish};
-  const Step step = next_step_of_work(now);
-  if (step.kind != wait || is_aborted_) return step;
+  if (is_last_recount_) return {request_ != Request::none ? wait : is_recounting() ? recount : finish};
+  Step step = next_step_of_work(now);
+  if (unflushed_ > 0 && !is_flushing_) {
+    const bool is_needed_now =
+        step.kind == wait && commands_ == 0 && (request_ == Request::none || awaits_marks(now));
+    if (now >= next_flush_ || is_needed_now) return {flush};
+    step.until = std::min(step.until, next_flush_);
+  }
+  if (step.kind != wait || is_aborted_ || request_ != Request::none) return step;
   const Instant due = is_recounting() ? now : std::max(next_recount_, next_request_);
   return now >= due ? Step{recount} : Step{wait, std::min(step.until, due)};
 }
 
+bool Schedule::awaits_marks(Instant now) const {
+  return !unmarked_.empty() &&
+         (keeps_order_of_marks() || now >= unmarked_.front().since + k_longest_without_mark);
+}
+
+// With locks ahead, the call asks for more only when half of them are used, so that each request is for many.
+std::size_t Schedule::wanted_locks() const {
+  const std::size_t needed = (limits_.parallel - commands_) * limits_.max_args;
+  const std::size_t ahead = ahead_.commands() * limits_.max_args;
+  if (ready_.size() >= needed + (ahead + 1) / 2) return 0;
+  const std::size_t held = running() + ready_.size() + returning_;
+  return std::min({needed + ahead - ready_.size(), limits_.most_holds - std::min(held, limits_.most_holds),
+                   k_items_per_request});
+}
+
 Schedule::Step Schedule::next_step_of_work(Instant now) const {
+  using enum Step::Kind;
+  const Instant stale_at = ready_.empty() ? k_never : ready_.front().since + k_longest_wait_for_slot;
+  // The items of a take that is under way must not overtake those that we give back.
+  if (!ready_.empty() && (is_halted_ || now >= stale_at))
+    return {request_ == Request::take ? wait : give_back};
+  if (!ready_.empty() && commands_ < limits_.parallel && !is_stalled_ && !awaits_marks(now)) {
+    const bool gets_more =
+        !has_refilled_ && (request_ == Request::take || (!queue_.empty() && wanted_locks() > 0));
+    if (ready_.size() >= limits_.max_args || !gets_more) return {start};
+  }
+  Step step = request_ != Request::none || returning_ > 0 ? Step{wait} : next_request(now);
+  step.until = std::min(step.until, stale_at);
+  return step;
+}
+
+Schedule::Step Schedule::next_request(Instant now) const {
   using enum Step::Kind;
   const auto from = [&](Instant time, Step::Kind kind) {
     return now >= time ? Step{kind} : Step{wait, time};
   };
-  if (!unread_.empty() && !is_halted_) return from(next_request_, read_marks);
-  if (is_halted_ || (queue_.empty() && (passed_over_.empty() || is_last_pass_)))
-    return {running() > 0 ? wait : finish};
-  if (running() >= parallel_ || attempting_ >= k_most_attempts) return {wait};
-  if (pending_ > 0 && now < pending_until_) return {start};
-  if (!queue_.empty()) return from(next_request_, inspect);
-  if (running() == 0) return from(std::min(next_pass_, limit_), next_pass);
-  return patience_ == Duration::zero() ? Step{wait} : from(next_pass_, next_pass);
+  if (is_halted_) return {has_own_items() ? wait : finish};
+  if (!unread_.empty()) return from(next_request_, read_marks);
+  const bool has_queue = !queue_.empty() || !returned_.empty();
+  const bool is_blocked = is_stalled_ || (!keeps_order_of_marks() && awaits_marks(now));
+  if (has_queue && wanted_locks() > 0 && !is_blocked)
+    return pending_ > 0 && now < pending_until_ ? Step{take} : from(next_request_, inspect);
+  // A pause must keep the ready items from starting too.
+  if (!ready_.empty()) return from(std::max(next_request_, pending_until_), inspect);
+  if (has_queue || commands_ == limits_.parallel) return {wait};
+  if (passed_over_.empty() || is_last_pass_) return {has_own_items() ? wait : finish};
+  if (!has_own_items()) return from(std::min(next_pass_, limit_), next_pass);
+  return limits_.patience == Duration::zero() ? Step{wait} : from(next_pass_, next_pass);
 }
 
 ItemCounts Schedule::counts() const {
@@ -78,11 +117,13 @@ std::optional<Estimate> Schedule::estimate() const {
   return is_halted_ ? std::nullopt : pace_.estimate(items.done + items.running + items.left);
 }
 
-Items Schedule::items_to_read() const {
+Items Schedule::begin_reading_marks() {
+  request_ = Request::read;
   return first_items(unread_, k_items_per_request);
 }
 
 void Schedule::on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused) {
+  request_ = Request::none;
   for (std::size_t i = 0; i < marked.size(); ++i)
     if (marked[i])
       tally_.set(unread_[i], Tally::State::done);
@@ -94,13 +135,26 @@ void Schedule::on_marks(const std::vector<bool>& marked, Instant now, const std:
   note_counts(true, now);
 }
 
-Items Schedule::items_to_inspect() const {
+void Schedule::requeue_returned() {
+  if (returned_.empty()) return;
+  std::ranges::sort(returned_, is_earlier_item);
+  const auto later = std::ranges::lower_bound(queue_, returned_.back(), is_earlier_item) - queue_.begin();
+  queue_.insert(queue_.begin(), returned_.begin(), returned_.end());
+  const auto middle = queue_.begin() + std::ssize(std::exchange(returned_, {}));
+  std::inplace_merge(queue_.begin(), middle, middle + later, is_earlier_item);
+}
+
+Items Schedule::begin_inspection(Instant now) {
+  requeue_returned();
+  request_ = Request::read;
+  asked_at_ = now;
   return first_items(queue_, window_);
 }
 
 // Nobody waits for a paused lock, so such an item stays among those that are left.
-void Schedule::on_states(const std::vector<ItemState>& states, std::optional<std::size_t> calls,
-                         Instant now) {
+void Schedule::on_states(const std::vector<ItemState>& states, std::optional<Crowd> crowd, Instant now) {
+  request_ = Request::none;
+  inspection_time_ = now - asked_at_;
   Items pending;
   for (const ItemState state : states) {
     const std::string_view item = take_first(queue_);
@@ -109,16 +163,18 @@ void Schedule::on_states(const std::vector<ItemState>& states, std::optional<std
     tally_.set(item, state == ItemState::done ? Tally::State::done : Tally::State::left);
   }
   queue_.insert(queue_.begin(), pending.begin(), pending.end());
-  pending_ = pending.size();
+  crowd_ = crowd.value_or(Crowd());
+  is_shared_ = !crowd || crowd->calls > 1;
+  const bool is_all_ours = !is_shared_ && !inspects_all_ && is_first_pass_ && pending.size() == states.size();
+  pending_ = !returned_.empty() || returning_ > 0 ? 0 : is_all_ours ? queue_.size() : pending.size();
   pending_until_ = now + k_inspection_life;
-  calls_ = calls.value_or(1);
-  is_shared_ = !calls || *calls > 1;
-  choices_ = calls && is_shared_ ? *calls * std::min(parallel_, k_most_attempts) : 1;
-  // The pause counts from the answer, or a slow store would leave no time to hear from the workers.
+  // The pause counts from the answer, or a slow store would get no rest.
   if (!is_first_pass_) next_pass_ = now + pauses_.next();
-  // The other calls may be far ahead in the list. Otherwise they take about `choices_` items between two
-  // of our inspections, and the choice is among the items behind those.
-  window_ = std::clamp(2 * (pending.empty() ? window_ : choices_), k_least_window, k_items_per_request);
+  // The window has room for what the other calls do until the next inspection, and for three takes of each.
+  const std::size_t all_locks = crowd_.calls * (limits_.parallel + ahead_.commands()) * limits_.max_args;
+  window_ = is_all_ours ? 0
+                        : std::clamp(2 * (states.size() - pending.size()) + 3 * all_locks, k_least_window,
+                                     k_items_per_request);
   note_end_of_own_items(now);
   // A later pass that has covered every item without a mark is as good as a recount.
   const bool has_covered_all = !is_first_pass_ && queue_.empty() && tally_.count(Tally::State::failed) == 0 &&
@@ -127,16 +183,96 @@ void Schedule::on_states(const std::vector<ItemState>& states, std::optional<std
   note_counts(has_covered_all, now);
 }
 
-std::string_view Schedule::start(const std::function<std::uint64_t(std::uint64_t)>& choose) {
-  const std::size_t choices = has_lost_race_ && !tries_first_ ? std::min(choices_, pending_) : 1;
-  const auto chosen = queue_.begin() + static_cast<std::ptrdiff_t>(choices > 1 ? choose(choices) : 0);
-  const std::string_view item = *chosen;
-  queue_.erase(chosen);
-  tries_first_ = false;
-  --pending_;
-  tally_.set(item, Tally::State::running);
-  ++attempting_;
-  return item;
+// Returns places in `queue_`. A call that has used up its own items helps out. The calls share that work too.
+// If they take locks ahead, the helpers begin at the far end, where they meet no owner.
+std::vector<std::size_t> Schedule::choose_in_crowd(std::size_t count, const Choose& choose) {
+  // A call that asked for more than its share of an inspection would keep racing with the others.
+  count = std::min(count, std::max(limits_.parallel, k_items_per_request / (3 * crowd_.calls)));
+  std::vector<std::size_t> own, others;
+  for (std::size_t place = 0; place < pending_; ++place) {
+    const std::size_t position = position_in(items_, queue_[place]);
+    if (position % crowd_.calls == crowd_.rank)
+      own.push_back(place);
+    else if (position / crowd_.calls % crowd_.calls == crowd_.rank)
+      others.push_back(place);
+  }
+  if (own.size() < 2 * count) pending_until_ = {};
+  if (ahead_.commands() > 0) std::ranges::reverse(others);
+  own.insert(own.end(), others.begin(), others.end());
+  own.resize(std::min(own.size(), count));
+  if (own.empty()) {
+    own.resize(std::min({count, pending_, (ahead_.commands() + 1) * limits_.max_args}));
+    std::iota(own.begin(), own.end(), choose(pending_ - own.size() + 1));
+  }
+  std::ranges::sort(own);
+  return own;
+}
+
+Items Schedule::begin_take(const Choose& choose, Instant now) {
+  std::vector<std::size_t> places(std::min(wanted_locks(), pending_));
+  std::iota(places.begin(), places.end(), 0);
+  if (has_lost_race_ && crowd_.calls > 1) places = choose_in_crowd(places.size(), choose);
+  for (const std::size_t place : places) asked_.push_back(std::exchange(queue_[place], {}));
+  const auto end = queue_.begin() + static_cast<std::ptrdiff_t>(places.back() + 1);
+  queue_.erase(std::remove(queue_.begin(), end, std::string_view()), end);
+  pending_ -= places.size();
+  held_with_take_ = commands_ + (ready_.size() + places.size()) / limits_.max_args;
+  request_ = Request::take;
+  asked_at_ = now;
+  return asked_;
+}
+
+void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant now) {
+  request_ = Request::none;
+  has_refilled_ = true;
+  const Items items = std::exchange(asked_, {});
+  for (std::size_t i = 0; i < items.size(); ++i)
+    if (!ends[i]) ready_.push_back({items[i], now});
+  const bool has_all = std::ranges::none_of(ends, &std::optional<ItemEnd>::has_value);
+  ahead_.on_taken(inspection_time_ + (now - asked_at_), held_with_take_, has_all);
+  for (std::size_t i = 0; i < items.size(); ++i)
+    if (ends[i]) end_turn(items[i], *ends[i], now);
+}
+
+Items Schedule::start(const std::function<bool(std::string_view)>& fits) {
+  Items items;
+  while (!ready_.empty() && items.size() < limits_.max_args && (fits(ready_.front().item) || items.empty())) {
+    tally_.set(items.emplace_back(ready_.front().item), Tally::State::running);
+    ready_.pop_front();
+  }
+  ++commands_;
+  has_refilled_ = false;
+  return items;
+}
+
+void Schedule::on_command_end(std::optional<Duration> took) {
+  --commands_;
+  if (took) ahead_.on_command_end(*took);
+}
+
+void Schedule::on_success(std::string_view item, Instant now) {
+  unmarked_.push_back({item, now});
+  if (limits_.flushes) ++unflushed_;
+}
+
+Items Schedule::give_back() {
+  Items items;
+  for (const TimedItem& one : std::exchange(ready_, {})) items.push_back(one.item);
+  returning_ += items.size();
+  ahead_.fall_back();
+  return items;
+}
+
+void Schedule::on_returned(std::string_view item) {
+  --returning_;
+  returned_.push_back(item);
+  pending_ = 0;
+}
+
+void Schedule::begin_flush(Instant now) {
+  unflushed_ = 0;
+  is_flushing_ = true;
+  next_flush_ = now + k_flush_interval;
 }
 
 void Schedule::next_pass(Instant now) {
@@ -144,10 +280,13 @@ void Schedule::next_pass(Instant now) {
   queue_.assign(passed_over_.begin(), passed_over_.end());
   passed_over_.clear();
   is_first_pass_ = false;
-  is_last_pass_ = running() == 0 && now >= limit_;
+  is_last_pass_ = !has_own_items() && now >= limit_;
+  pending_ = 0;
+  window_ = std::max(window_, k_least_window);
 }
 
-Items Schedule::items_to_recount(Instant now) {
+Items Schedule::begin_recount(Instant now) {
+  request_ = Request::read;
   if (!is_recounting()) {
     tally_.begin_recount(now + k_longest_recount);
     plan_recount(now, k_recount_interval);
@@ -156,6 +295,7 @@ Items Schedule::items_to_recount(Instant now) {
 }
 
 void Schedule::on_recount(const std::vector<bool>& marked, Instant now) {
+  request_ = Request::none;
   tally_.on_recount(marked, now);
   // The marks have probably appeared with that of our own item.
   note_counts(!is_recounting(), now - k_after_own_item);
@@ -174,34 +314,44 @@ void Schedule::plan_recount(Instant time, Duration pause) {
 }
 
 void Schedule::on_end(std::string_view item, ItemEnd end, Instant now) {
+  end_turn(item, end, now);
+  while (!unmarked_.empty() && tally_.state_of(unmarked_.front().item) != Tally::State::running)
+    unmarked_.pop_front();
+}
+
+void Schedule::end_turn(std::string_view item, ItemEnd end, Instant now) {
   tally_.set(item, state_after(end));
   if (end == ItemEnd::done) ++done_here_;
   if (end == ItemEnd::failed) ++failed_here_;
   if (has_most_failures()) halt();
   if (end == ItemEnd::busy) passed_over_.push_back(item);
-  if (end == ItemEnd::untried) queue_.insert(std::ranges::lower_bound(queue_, item, is_earlier_item), item);
+  if (end == ItemEnd::untried) ++returning_;
   const bool is_lost_race = end == ItemEnd::skipped || end == ItemEnd::busy;
   const bool is_in_vain = is_lost_race || end == ItemEnd::paused || end == ItemEnd::untried;
   has_lost_race_ |= is_lost_race;
-  tries_first_ |= !is_in_vain;
-  // An attempt in vain costs a guard process, and tells of only one item.
-  if (is_shared_ || is_in_vain) pending_ = 0;
+  if (is_in_vain) {
+    pending_ = 0;
+    window_ = std::max(window_, k_least_window);
+  }
   // The others may have finished during a long pause between two passes.
-  if (!is_in_vain && running() == 0) next_pass_ = now;
+  if (!is_in_vain && !has_own_items()) next_pass_ = now;
   note_end_of_own_items(now);
   if (!is_in_vain && now >= earliest_recount_)
     next_recount_ = std::min(next_recount_, now + k_after_own_item);
-  note_counts(!is_shared_ && end == ItemEnd::done, now);
+  // The wait for the flush would distort the rate.
+  const bool is_done_here = end == ItemEnd::done && !unmarked_.empty();
+  note_counts(!is_shared_ && is_done_here, is_done_here ? unmarked_.front().since : now);
 }
 
 // Between two recounts, a call that is not alone misses most of the others' marks.
 void Schedule::note_counts(bool are_complete, Instant now) {
   pace_.note(tally_.count(Tally::State::done), now);
-  if (are_complete) pace_.confirm(calls_ * parallel_);
+  if (are_complete) pace_.confirm(crowd_.calls * limits_.parallel * limits_.max_args);
 }
 
 void Schedule::note_end_of_own_items(Instant now) {
-  if (patience_ && queue_.empty() && running() == 0) limit_ = std::min(limit_, now + *patience_);
+  if (limits_.patience && queue_.empty() && returned_.empty() && asked_.empty() && !has_own_items())
+    limit_ = std::min(limit_, now + *limits_.patience);
 }
 
 void Schedule::put_off_requests(Instant until) {

@@ -3,6 +3,7 @@
 // performs each step, and reports the result.
 #pragma once
 
+#include "app/each/list/lookahead.hpp"
 #include "app/each/list/tally.hpp"
 #include "app/reports/pace.hpp"
 #include "util/backoff.hpp"
@@ -16,10 +17,10 @@ namespace klock {
 
 enum class ItemState { pending, running, paused, done };
 
-// How the turn of an item has ended. `skipped`: another call has done it. `untried`: a signal or an error
-// came before the command. `refused`: another state directory has its mark, so the item is left. The last
-// three are about the file of --changed, and leave the item: the file is `changed` or `missing` before the
-// command, or `rewritten` during a command that has succeeded.
+// How the turn of an item has ended. `skipped`: another call has done it. `untried`: the item has not
+// started, and gets another turn. `refused`: another state directory has its mark, so the item is left. The
+// last three are about the file of --changed, and leave the item: the file is `changed` or `missing` before
+// the command, or `rewritten` during a command that has succeeded.
 enum class ItemEnd : char {
   done,
   failed,
@@ -44,58 +45,100 @@ struct ItemCounts {
   bool operator==(const ItemCounts&) const = default;
 };
 
-// The marks of all items are read first. The items without a mark then go through passes. A pass inspects a
-// few items at a time, starts those that are pending, and leaves those that others run to the next pass.
+struct ScheduleLimits {
+  std::size_t parallel = 1;
+  std::size_t max_args = 1;
+  std::size_t most_holds = SIZE_MAX;  // at least `parallel` times `max_args`
+  // The limit of the wait for others' items, from the end of our own; nullopt: none.
+  std::optional<Duration> patience = {};
+  std::optional<std::size_t> most_failures = {};
+  bool flushes = true;  // the disks are flushed before a mark is written
+};
+
+// The calls that are at work, including this one.
+struct Crowd {
+  std::size_t calls = 1;
+  std::size_t rank = 0;  // of this call, in an order that all calls know
+};
+
+// The marks of all items are read first. The items without a mark then go through passes. A pass inspects
+// some items, takes the locks of those that are pending, and leaves those that others run to the next pass.
+// An item whose lock we have is *ready*. After its command it counts as running until its mark is stored. One
+// request to the store is under way at a time, while commands start and end.
 //
-// Items start in the list's order until the call loses a race for an item. Calls that all tried the first
-// pending item would be no faster than one call. So from then on the call chooses at random among as many
-// pending items as all calls can try at once. After each end of an item of its own, the call tries the first
-// pending item again, so that no item is left behind.
+// A call that is alone needs to inspect no items, and keeps the list's order. So does any call until it loses
+// a race for an item. Calls that all tried the first pending item would be no faster than one call. So from
+// then on each of N calls prefers every Nth item, among the first that are pending.
 //
 // Every five to ten seconds, a recount (tally.hpp) takes the place of a wait. It changes only the counts.
 class Schedule {
  public:
   struct Step {
-    enum class Kind { read_marks, inspect, start, next_pass, recount, wait, finish } kind;
-    Instant until = k_never;  // a wait also ends with any news from a worker
+    enum class Kind {
+      read_marks,
+      inspect,
+      take,
+      start,
+      give_back,
+      flush,
+      next_pass,
+      recount,
+      wait,
+      finish
+    } kind;
+    Instant until = k_never;  // a wait also ends with any answer, and with the end of a command
   };
+  // Returns a random number below its argument.
+  using Choose = std::function<std::uint64_t(std::uint64_t)>;
 
-  // `patience` is the limit of the wait for others' items, from the end of our own; nullopt: none. The
-  // schedule halts once `most_failures` items have failed. `items` must outlive the schedule.
-  Schedule(std::span<const std::string_view> items, std::size_t parallel, std::optional<Duration> patience,
-           std::optional<std::size_t> most_failures = {});
+  // `items` must outlive the schedule.
+  Schedule(std::span<const std::string_view> items, const ScheduleLimits& limits);
 
   Step next_step(Instant now) const;
   ItemCounts counts() const;
   bool is_done(std::string_view item) const { return tally_.state_of(item) == Tally::State::done; }
   std::optional<Estimate> estimate() const;                // in boot_ms()
   bool has_read_marks() const { return unread_.empty(); }  // of all items
-  bool has_most_failures() const { return most_failures_ && failed_here_ >= *most_failures_; }
+  bool has_most_failures() const { return limits_.most_failures && failed_here_ >= *limits_.most_failures; }
   bool is_first_pass() const { return is_first_pass_; }
-  bool waits_for_others() const { return !is_first_pass_ && running() == 0; }
+  bool waits_for_others() const { return !is_first_pass_ && !has_own_items(); }
 
-  // The steps. A result has one element for each item that was asked for.
-  Items items_to_read() const;
+  // The requests. Each ends with its result, which has one element for each item, or with
+  // on_failed_request().
+  Items begin_reading_marks();
   // The items at the positions `refused` are left.
   void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
-  Items items_to_inspect() const;
-  // `calls` is the number of calls at work, including this one; nullopt: this call may not count them.
-  void on_states(const std::vector<ItemState>& states, std::optional<std::size_t> calls, Instant now);
-  // `choose` returns a random number below its argument. It is called only if there is a choice.
-  std::string_view start(const std::function<std::uint64_t(std::uint64_t)>& choose);
-  void next_pass(Instant now);
-  Items items_to_recount(Instant now);  // may be empty
+  Items begin_inspection(Instant now);  // may be empty, as it also looks for a pause
+  // `crowd` is nullopt if this call may not see the others.
+  void on_states(const std::vector<ItemState>& states, std::optional<Crowd> crowd, Instant now);
+  Items begin_take(const Choose& choose, Instant now);
+  // Says why each item is not ready, or nullopt. An item that is `untried` needs on_returned().
+  void on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant now);
+  Items begin_recount(Instant now);  // may be empty
   void on_recount(const std::vector<bool>& marked, Instant now);
+  void on_failed_request() { request_ = Request::none; }
+
+  // The items of the next command: as many as `fits` accepts one after the other, and at least one.
+  Items start(const std::function<bool(std::string_view)>& fits);
+  void on_command_end(std::optional<Duration> took);  // nullopt: it has not started
+  // Each item of start() needs on_end(), and before that on_success() if it is to get a mark. An item that is
+  // `untried` then needs on_returned().
+  void on_success(std::string_view item, Instant now);
+  void on_end(std::string_view item, ItemEnd end, Instant now);
+  Items give_back();                        // each of these needs on_returned()
+  void on_returned(std::string_view item);  // the store has its lock back
+  // A flush is for the items that have succeeded since the last one began.
+  void begin_flush(Instant now);
+  void on_flushed() { is_flushing_ = false; }
+  void next_pass(Instant now);
+
   bool is_recounting() const { return tally_.is_recounting(); }
   // Ends the present recount. The pause before the next one counts from `time`, unless that is earlier.
   void put_off_recount(Instant time);
-
-  // Each start() is followed by both calls, in this order.
-  void on_attempted() { --attempting_; }
-  void on_end(std::string_view item, ItemEnd end, Instant now);
-
   void put_off_requests(Instant until);
   void put_off_next_pass(Instant until) { next_pass_ = std::max(next_pass_, until); }
+  void inspect_all_items() { inspects_all_ = true; }               // even if the call is alone
+  void set_stalled(bool is_stalled) { is_stalled_ = is_stalled; }  // nothing starts meanwhile
   void end_with_this_pass() { is_last_pass_ = true; }
   // Nothing further starts; `finish` comes when the running items have ended.
   void halt();
@@ -105,35 +148,58 @@ class Schedule {
   void recount_all();
 
  private:
+  enum class Request { none, read, take };
+  struct TimedItem {
+    std::string_view item;
+    Instant since;
+  };
+
   std::size_t running() const { return tally_.count(Tally::State::running); }
+  bool has_own_items() const { return running() + ready_.size() + returning_ > 0; }
+  bool keeps_order_of_marks() const { return limits_.most_failures && limits_.parallel == 1; }
+  bool awaits_marks(Instant now) const;
+  std::size_t wanted_locks() const;
   Step next_step_of_work(Instant now) const;
+  Step next_request(Instant now) const;
+  std::vector<std::size_t> choose_in_crowd(std::size_t count, const Choose& choose);
+  void requeue_returned();
+  void end_turn(std::string_view item, ItemEnd end, Instant now);
   void note_end_of_own_items(Instant now);
   void plan_recount(Instant time, Duration pause);
   void note_counts(bool are_complete, Instant now);
 
-  const std::size_t parallel_;
-  const std::optional<Duration> patience_;
-  const std::optional<std::size_t> most_failures_;
+  const std::span<const std::string_view> items_;
+  const ScheduleLimits limits_;
   Tally tally_;
   Pace pace_;
+  Lookahead ahead_{limits_.parallel};
   std::span<const std::string_view> unread_;
   std::deque<std::string_view> queue_;  // the rest of this pass
   Items passed_over_;
+  Items asked_;                     // by the take that is under way
+  std::size_t held_with_take_ = 0;  // for so many commands the call has wanted locks
+  std::deque<TimedItem> ready_;
+  std::deque<TimedItem> unmarked_;  // the oldest still has no mark
+  Items returned_;                  // not yet in `queue_` again
+  std::size_t commands_ = 0, returning_ = 0, unflushed_ = 0;
   std::size_t done_here_ = 0, failed_here_ = 0;
-  std::size_t calls_ = 1;
-  std::size_t attempting_ = 0;  // so many of the running items are still asking for their locks
-  std::size_t pending_ = 0;     // so many at the front of `queue_` were found pending
-  Instant pending_until_{};     // after this time they are inspected again
-  std::size_t window_;          // how many items the next inspection covers
-  std::size_t choices_ = 1;     // among how many pending items the call may choose after a lost race
-  Instant next_request_{};
-  Instant next_pass_{};
+  Crowd crowd_;
+  std::size_t pending_ = 0;  // so many at the front of `queue_` were found pending
+  Instant pending_until_{};  // after this time they are inspected again
+  std::size_t window_;       // how many items the next inspection covers
+  Request request_ = Request::none;
+  Instant asked_at_{};
+  Duration inspection_time_{};
+  Instant next_request_{}, next_pass_{}, next_flush_{};
   Instant earliest_recount_ = k_never, next_recount_ = k_never;
   Instant limit_ = k_never;
   Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
   bool is_shared_ = false;  // other calls may be at work, so an inspection is soon out of date
+  bool inspects_all_ = false;
   bool has_lost_race_ = false;
-  bool tries_first_ = false;  // an item of our own has ended since the last start
+  bool has_refilled_ = false;  // a take has ended since the last start
+  bool is_flushing_ = false;
+  bool is_stalled_ = false;
   bool is_first_pass_ = true;
   bool is_last_pass_ = false;
   bool is_halted_ = false;

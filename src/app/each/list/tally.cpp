@@ -10,7 +10,7 @@ Tally::Tally(std::span<const std::string_view> items) : items_(items), states_(i
   counts_.at(static_cast<std::size_t>(State::left)) = items.size();
 }
 
-// The worker tells of the mark of a running item.
+// The mark of a running item is our own.
 bool Tally::lacks_mark(std::size_t position) const {
   return states_[position] == State::left || states_[position] == State::failed;
 }

@@ -139,7 +139,12 @@ bool is_event_log(const Fd& file, off_t size) {
 
 }  // namespace
 
-EventFile::EventFile(const StateDirectory& directory) : file_(directory, "events.log", "log", is_event_log) {}
+EventFile::EventFile(const StateDirectory& directory, const char* name)
+    : file_(directory, name, "log", is_event_log) {}
+
+bool EventFile::exists() const {
+  return access(file_.path().c_str(), F_OK) == 0;
+}
 
 // Rotates the full log, unless another process has locked it or rotated it already. A line that another
 // process is about to write goes to the renamed file, which read() reads too.
@@ -217,9 +222,12 @@ Result<std::string> EventFile::lines_from(std::string& position) const {
   return lines + newer;
 }
 
-std::vector<Event> EventFile::open_holds() const {
-  std::string position;
-  const std::string lines = lines_from(position).value_or("");
+std::vector<Event> EventFile::open_holds(const EventFile& other) const {
+  std::string lines;
+  for (const EventFile* const log : {&other, this}) {
+    std::string position;
+    lines += log->lines_from(position).value_or("");
+  }
   return OpenHolds(lines).events();
 }
 

@@ -17,7 +17,9 @@ namespace klock {
 class EventFile {
  public:
   // Touches no file.
-  explicit EventFile(const StateDirectory& directory);
+  explicit EventFile(const StateDirectory& directory, const char* name = "events.log");
+
+  bool exists() const;
 
   // Errors: refused, system.
   Status append(const Event& event) const;
@@ -29,8 +31,9 @@ class EventFile {
   // has no events. Errors: refused, system.
   Result<EventPage> read(const EventQuery& query) const;
 
-  // The holds without an end; see OpenHolds::events(). Empty if the log cannot be read.
-  std::vector<Event> open_holds() const;
+  // The holds that have a start here or in `other`, and no end; see OpenHolds::events(). A log that cannot be
+  // read counts as empty.
+  std::vector<Event> open_holds(const EventFile& other) const;
 
   // Locks the log for a process that logs the ends of other processes' holds, so that each end is logged
   // once. Blocks for a second at most. The lock lasts until the returned descriptor is closed. The descriptor

@@ -90,14 +90,18 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Proc
 
 // Writes and syncs a marker file. If `keep` is not zero, the file's date is set that far into the future, so
 // that no cleaner of temporary files removes it. Returns 0 or an errno.
-int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep) {
+int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep,
+                bool in_series = false) {
   if (fchmod(file.get(), access.mode) != 0) return errno;
   access.hand_over(file.get());
   const NoFileLimitSignal quiet;
   const ssize_t put = write(file.get(), text.data(), text.size());
   if (put != static_cast<ssize_t>(text.size())) return put < 0 ? errno : ENOSPC;
   if (keep > Duration::zero()) date_file(file.get(), date_after(keep));
-  return fsync(file.get()) == 0 ? 0 : errno;
+  if (!in_series) return fsync(file.get()) == 0 ? 0 : errno;
+  // The flush of the directory waits for a write that has begun. A marker without its text counts too.
+  sync_file_range(file.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
+  return 0;
 }
 
 // Renames the file `from` to the first of `places` that we may replace. Returns 0 or an errno.
@@ -213,13 +217,13 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
   int error = fill_marker(file, entry_text(lock_key, once, who, note, wall_ms()), access,
-                          in_lock_directory_ ? once.keep : Duration());
+                          in_lock_directory_ ? once.keep : Duration(), in_series);
   if (error == 0) error = move_marker(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
     return path_failure("cannot write the marker", paths.front(), error);
   }
-  flush_directory();
+  if (!in_series) flush_directory();
   return {};
 }
 

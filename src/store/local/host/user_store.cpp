@@ -69,9 +69,11 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
     }
     return all;
   }
-  Status add_marker(const Claim& claim, const std::string& note, Instant, Interrupt) override {
-    return write([&](auto& directory) {
-      return Markers(directory).put(claim.lock.key, *claim.once, claim.who, note);
+  Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
+    return write([&](auto& directory) -> Status {
+      for (const auto& [claim, note] : markers)
+        KLOCK_CHECK(Markers(directory).put(claim.lock.key, *claim.once, claim.who, note));
+      return {};
     });
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {

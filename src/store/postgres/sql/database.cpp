@@ -128,10 +128,6 @@ void Database::prepare(std::vector<Statement> statements, Limits limits) {
   can_prepare_ = run_once(statements, limits).has_value();
 }
 
-void Database::discard_plans(Limits limits) {
-  if (has_prepared()) static_cast<void>(run_once({Statement{"DISCARD PLANS"}}, limits));
-}
-
 Statement Database::with_plan(Statement statement) const {
   const auto found = std::find(prepared_.begin(), prepared_.end(), statement.sql);
   if (found == prepared_.end()) return statement;

@@ -50,7 +50,6 @@ class Database {
   bool may_prepare() const;
   // Plans the statements, by running them. Later statements with the same SQL use these plans. Best effort.
   void prepare(std::vector<Statement> statements, Limits limits);
-  void discard_plans(Limits limits);  // the server then plans each statement anew, once
   bool has_prepared() const { return !prepared_.empty() && connection_.is_open(); }
 
   // See LockStore::allow_stale_reads().

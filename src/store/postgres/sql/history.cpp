@@ -30,20 +30,21 @@ std::string position_after(const std::vector<std::string>& before, const Rows& r
 
 }  // namespace
 
-// An event that only carries a result has no time, which keeps it out of the log.
+// An event that is only for the statistics has no time, which keeps it out of the log.
 std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events,
                           const std::string& text) {
   std::vector<std::string> times;
   std::vector<std::string> texts;
   std::vector<std::string> countings;
   for (const Event& event : events) {
-    times.push_back(event.result_only ? "-" : std::to_string(event.wall_us));
+    times.push_back(
+        event.result_only || event.scope == Event::Scope::statistics ? "-" : std::to_string(event.wall_us));
     texts.push_back(event_json(event));
-    countings.push_back(rules::counting_text(event));
+    countings.push_back(event.scope == Event::Scope::log ? "-" : rules::counting_text(event));
   }
   return "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT " + values(stored_key(prefix)) +
-         ", nullif(at_us, '-')::bigint, " + text + ", uncounted FROM unnest(" + values.array(times) + ", " +
-         values.array(texts) + ", " + values.array(countings) +
+         ", nullif(at_us, '-')::bigint, " + text + ", nullif(uncounted, '-') FROM unnest(" +
+         values.array(times) + ", " + values.array(texts) + ", " + values.array(countings) +
          ") WITH ORDINALITY AS new (at_us, data, uncounted, place)";
 }
 
@@ -97,8 +98,8 @@ Result<Counted> read_statistics(Database& database, const std::string& prefix, s
   return counted;
 }
 
-Status store_statistics(Database& database, const std::string& prefix, const Counted& counted,
-                        Limits limits) {
+Result<bool> store_statistics(Database& database, const std::string& prefix, const Counted& counted,
+                              Limits limits) {
   Values values;
   const std::string of_prefix = values(stored_key(prefix));
   const std::string sql =
@@ -111,13 +112,14 @@ Status store_statistics(Database& database, const std::string& prefix, const Cou
       "counted AS (UPDATE klock.events SET uncounted = NULL WHERE id = ANY (" +
       values.array(counted.events) +
       "::bigint[]) AND EXISTS (SELECT FROM won)) "
-      "DELETE FROM klock.events WHERE prefix = " +
+      ", cut AS (DELETE FROM klock.events WHERE prefix = " +
       of_prefix +
       " AND uncounted IS NULL AND EXISTS (SELECT FROM won) AND id <= (SELECT id FROM klock.events WHERE "
       "prefix = " +
-      of_prefix + " AND at_us IS NOT NULL ORDER BY id DESC OFFSET " + values(k_events_kept) + " LIMIT 1)";
-  KLOCK_CHECK(database.write(values.in(sql), Commit::lazy, limits));
-  return {};
+      of_prefix + " AND at_us IS NOT NULL ORDER BY id DESC OFFSET " + values(k_events_kept) +
+      " LIMIT 1)) SELECT 1 FROM won";
+  KLOCK_TRY(won, database.write(values.in(sql), Commit::lazy, limits));
+  return !won.empty();
 }
 
 }  // namespace klock::postgres

@@ -33,7 +33,9 @@ struct Counted {
 Result<Counted> read_statistics(Database& database, const std::string& prefix, std::size_t most,
                                 Limits limits);
 
-// Stores the summary, unless another client was faster, and cuts the log down to k_events_kept.
-Status store_statistics(Database& database, const std::string& prefix, const Counted& counted, Limits limits);
+// Stores the summary, unless another client was faster, and cuts the log down to k_events_kept. Returns
+// whether it has.
+Result<bool> store_statistics(Database& database, const std::string& prefix, const Counted& counted,
+                              Limits limits);
 
 }  // namespace klock::postgres

@@ -18,9 +18,7 @@ using rules::Change;
 using rules::Entry;
 using rules::Record;
 
-constexpr std::uint64_t k_versions = std::uint64_t{1} << 62;
-// See upkeep.cpp, which keeps the row of an unused lock for longer than this.
-constexpr Time k_longest_delay = std::chrono::hours(1);
+constexpr std::size_t k_most_of_small_read = 20;
 
 // Each row of a read is a header, an entry or a marker.
 enum Column : std::size_t {
@@ -29,7 +27,8 @@ enum Column : std::size_t {
   id_column,
   version_column,
   expires_column,
-  data_column
+  data_column,
+  place_column  // only in the read of several queries
 };
 
 std::string select_headers(const std::string& condition) {
@@ -41,6 +40,10 @@ std::string select_entries(const std::string& condition) {
 std::string select_pauses(const std::string& condition) {
   return "SELECT 'pause', lock, '', 0, expires_us, data FROM klock.marks WHERE " + condition +
          " AND key = '" + stored_key(k_pause_key) + "'";
+}
+
+std::string select_markers(const std::string& condition) {
+  return "SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + condition;
 }
 
 void add_row(Record& record, const Row& row) {
@@ -196,17 +199,13 @@ class ChangeStatement {
     return "INSERT INTO klock.entries SELECT " + lock_ + ", id, " + values_(stored_key(prefix_)) + ", " +
            version_ + ", expires_us::bigint, " + with_fence("data", "fence", "won.fence") +
            " FROM won, unnest(" + values_.array(ids) + ", " + values_.array(expiries) + ", " +
-           values_.array(texts) +
-           ") AS new (id, expires_us, data) ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) "
-           "= "
-           "(excluded.version, excluded.expires_us, excluded.data)";
+           values_.array(texts) + ") AS new (id, expires_us, data)" + k_replace_entry;
   }
 
   std::string put_marker(const rules::StoredMarker& marker) {
     return "INSERT INTO klock.marks SELECT " + lock_ + ", " + values_(stored_key(marker.key)) + ", " +
-           values_(marker.expires) + ", " + values_(rules::marker_text(marker)) +
-           " FROM won ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = "
-           "(excluded.expires_us, excluded.data)";
+           values_(marker.expires) + ", " + values_(rules::marker_text(marker)) + " FROM won" +
+           k_replace_marker;
   }
 
   const std::string& prefix_;
@@ -226,32 +225,24 @@ Statement select_record(const rules::Query& query) {
   std::string sql = select_headers(of_lock) + " UNION ALL " + select_entries(of_lock + of_ids);
   if (query.ids.empty()) sql += " UNION ALL " + select_pauses(of_lock);
   if (query.once)
-    sql += " UNION ALL SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + of_lock +
-           " AND key = " + values(stored_key(*query.once));
+    sql += " UNION ALL " + select_markers(of_lock + " AND key = " + values(stored_key(*query.once)));
   return values.in(sql);
 }
 
 // A change that writes nothing, as no lock has an empty key, and the record was read too long ago.
-Statement change_to_plan(bool is_new, bool has_marker) {
+Statement change_to_plan() {
   const std::string none;
   Record read;
-  read.version = is_new ? 0 : 1;
+  read.version = 1;
   Change change;
   change.header = read.header;
-  if (has_marker) change.marker.emplace();
   return ChangeStatement(none, none, read, change).build(true);
 }
 
 }  // namespace
 
 void prepare_hand_over(Database& database, Limits limits) {
-  database.prepare({select_record({}), change_to_plan(false, false)}, limits);
-}
-
-void prepare_series(Database& database, Limits limits) {
-  database.prepare({select_record({.key = {}, .once = ""}), select_record({}), change_to_plan(true, false),
-                    change_to_plan(false, false), change_to_plan(false, true)},
-                   limits);
+  database.prepare({select_record({}), change_to_plan()}, limits);
 }
 
 Result<Record> read_record(Database& database, const rules::Query& query, Limits limits) {
@@ -260,6 +251,35 @@ Result<Record> read_record(Database& database, const rules::Query& query, Limits
   for (const Row& row : snapshot.rows) add_row(record, row);
   if (record.marker && query.once) record.marker->key = *query.once;
   return record;
+}
+
+// OFFSET makes the server look each lock up in the indexes, whatever it knows of the tables.
+Result<std::vector<Record>> read_records(Database& database, const std::vector<rules::Query>& queries,
+                                         Limits limits) {
+  std::vector<std::string> locks;
+  std::vector<std::string> keys;
+  for (const rules::Query& query : queries) {
+    locks.push_back(stored_key(query.key));
+    keys.push_back(query.once ? stored_key(*query.once) : "%");
+  }
+  Values values;
+  const std::string of_lock = "lock = asked.lock";
+  std::string sql = "SELECT found.*, place FROM unnest(" + values.array(locks);
+  sql += ", " + values.array(keys) + ") WITH ORDINALITY AS asked (lock, once, place), LATERAL (" +
+         select_headers(of_lock) + " UNION ALL " + select_entries(of_lock) + " UNION ALL " +
+         select_pauses(of_lock + " AND once <> '%'") + " UNION ALL " +
+         select_markers(of_lock + " AND once <> '%' AND key = once") + " OFFSET 0) AS found";
+  KLOCK_TRY(snapshot, database.read(values.in(sql), limits,
+                                    queries.size() > k_most_of_small_read ? Answer::large : Answer::small));
+  std::vector<Record> records(queries.size(), empty_record(snapshot));
+  for (const Row& row : snapshot.rows) {
+    const auto place = static_cast<std::size_t>(number_at(row, place_column) - 1);
+    const auto& [key, once, ids, is_urgent] = queries.at(place);
+    if (ids.empty() || row.at(part_column) != "entry" || std::ranges::count(ids, row.at(id_column)) > 0)
+      add_row(records[place], row);
+    if (records[place].marker) records[place].marker->key = *once;
+  }
+  return records;
 }
 
 Result<std::vector<Record>> read_records(Database& database, const std::vector<std::string>& keys,

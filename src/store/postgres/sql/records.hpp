@@ -10,13 +10,27 @@
 
 namespace klock::postgres {
 
+inline constexpr std::uint64_t k_versions = std::uint64_t{1} << 62;
+// A change of a new lock is refused so long after its read. upkeep.cpp keeps the row of an unused lock for
+// longer.
+inline constexpr Time k_longest_delay = std::chrono::hours(1);
+
+// The ends of an INSERT.
+inline constexpr char k_replace_entry[] =
+    " ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) = "
+    "(excluded.version, excluded.expires_us, excluded.data)";
+inline constexpr char k_replace_marker[] =
+    " ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = "
+    "(excluded.expires_us, excluded.data)";
+
 // Has the server plan the usual read and the usual change now, which halves the time of a later hand-over.
 void prepare_hand_over(Database& database, Limits limits);
-// The same for Claim::in_series, whose lock is usually new, and whose release writes a marker.
-void prepare_series(Database& database, Limits limits);
 
 Result<rules::Record> read_record(Database& database, const rules::Query& query, Limits limits);
 
+// See rules::Backend::read_all(). Only a query with `once` gets the pause.
+Result<std::vector<rules::Record>> read_records(Database& database, const std::vector<rules::Query>& queries,
+                                                Limits limits);
 // One record for each of `keys`, in their order, from one snapshot.
 Result<std::vector<rules::Record>> read_records(Database& database, const std::vector<std::string>& keys,
                                                 Limits limits);

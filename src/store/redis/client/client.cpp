@@ -2,6 +2,7 @@
 #include "store/redis/client/client.hpp"
 
 #include "store/redis/client/cluster_event_buffer.hpp"
+#include "store/redis/client/script_pipeline.hpp"
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/wire/disconnect.hpp"
 
@@ -202,7 +203,8 @@ Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
   if (reply.items.size() != 2) return unexpected_reply();
   if (!reply.items[0].text.empty()) {
-    if (!event_buffer_) event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys);
+    if (!event_buffer_)
+      event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys, idle_);
     event_buffer_->keep(std::move(reply.items[0].text));
   }
   if (reply.items[1].is_error()) return Unexpected<Fault>(fault_of(reply.items[1].text));
@@ -302,14 +304,91 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
 }
 
 Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  if (auto answer = announced_answer(deadline, interrupt)) return *std::move(answer);
   if (call.logs && !event_buffer_ && route_->splits_keys()) {
-    event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys);
+    event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys, idle_);
     event_buffer_->connect_meanwhile();
   }
   auto answer = with_retry([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
                            deadline, interrupt);
   if (event_buffer_) event_buffer_->write(answer ? call.time_to_log : Duration(), interrupt);
+  if (pipeline_ && !call.may_await_replicas) give_back_connection();
   return answer;
+}
+
+void Client::announce(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call,
+                      std::size_t replicas) {
+  give_back_connection();
+  pipeline_ = std::move(pipeline);
+  pipeline_->add(announced_ = std::make_shared<AnnouncedCall>(call, replicas));
+}
+
+std::optional<Io<Reply>> Client::announced_answer(Instant deadline, Interrupt interrupt) {
+  const auto announced = std::exchange(announced_, {});
+  if (announced) pipeline_->run(deadline, interrupt);
+  was_pipelined_ = announced && announced->answer;
+  if (!was_pipelined_) return std::nullopt;
+  sent_at_ = announced->sent_at;
+  sent_again_ = announced->sent_again;
+  return std::move(announced->answer);
+}
+
+Io<void> Client::send_all(std::span<const ScriptCall* const> calls, Instant deadline, Interrupt interrupt) {
+  KLOCK_CHECK(ensure_connection(false, deadline, interrupt));
+  Request out;
+  if (std::ranges::any_of(calls, &ScriptCall::probe)) connection_->add_probe(out, probe_key_);
+  for (const ScriptCall* const call : calls)
+    add_script(out, Asked::command, *call, cached_.insert(&call->script).second);
+  return write_whole(out, deadline, interrupt);
+}
+
+Io<std::vector<Io<Reply>>> Client::exchange_all(std::span<const ScriptCall* const> calls, Instant deadline,
+                                                Interrupt interrupt) {
+  std::vector<Io<Reply>> answers;
+  const auto ask = [&](Instant until) -> Io<void> {
+    for (Tried tried;; sent_again_ = true) {
+      if (!begun_) answers.clear();
+      Io<void> step = begun_ ? *std::exchange(begun_, std::nullopt) : send_all(calls, until, interrupt);
+      while (step && answers.size() < calls.size())
+        if (Io<Reply> reply = connection_->read(until, interrupt))
+          answers.push_back(answer_of(*calls[answers.size()], *std::move(reply)));
+        else
+          step = Unexpected<Fault>(std::move(reply).error());
+      if (step) return step;
+      if (step.error().cause != Cause::timeout) drop();
+      if (step.error().cause != Cause::closed || !adapt(step.error(), tried)) return step;
+    }
+  };
+  KLOCK_CHECK(with_retry(ask, true, deadline, interrupt));
+  return answers;
+}
+
+// A script that the server lacks, or that has too many keys for this user, has done nothing and is sent
+// again.
+Io<std::vector<Io<Reply>>> Client::call_all(std::span<const ScriptCall* const> calls, Instant deadline,
+                                            Interrupt interrupt) {
+  KLOCK_TRY(answers, exchange_all(calls, deadline, interrupt));
+  for (Tried tried;;) {
+    std::vector<const ScriptCall*> refused;
+    std::vector<Io<Reply>*> places;
+    for (std::size_t i = 0; i < calls.size(); ++i)
+      if (Io<Reply>& answer = answers[i]; !answer && (answer.error().cause == Cause::no_script ||
+                                                      answer.error().cause == Cause::no_permission)) {
+        refused.push_back(calls[i]);
+        places.push_back(&answer);
+      }
+    if (refused.empty() || !adapt(places.front()->error(), tried)) return answers;
+    cached_.clear();
+    const bool was_sent_again = sent_again_;
+    KLOCK_TRY(again, exchange_all(refused, deadline, interrupt));
+    sent_again_ |= was_sent_again;
+    for (std::size_t i = 0; i < places.size(); ++i) *places[i] = std::move(again[i]);
+  }
+}
+
+void Client::finish_calls(Interrupt interrupt) {
+  give_back_connection();
+  if (event_buffer_) event_buffer_->write({}, interrupt);
 }
 
 void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
@@ -317,6 +396,7 @@ void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt
 }
 
 Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
+  if (auto answer = announced_answer(deadline, interrupt)) return *std::move(answer);
   begun_.reset();
   call.must_run = true;
   may_examine_hang_up_ = false;  // a release needs its time for further tries

@@ -9,6 +9,8 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,6 +19,8 @@
 namespace klock::redis {
 
 class ClusterEventBuffer;
+class ScriptPipeline;
+struct AnnouncedCall;
 
 // A script with its keys and arguments. The views must stay valid until the call has returned.
 struct ScriptCall {
@@ -37,7 +41,8 @@ struct ScriptCall {
   // The script nearly always writes to the common keys. On a Cluster the client then connects to their server
   // while it waits for the script's answer.
   bool logs = false;
-  Duration time_to_log{};  // on a Cluster; see ClusterEventBuffer::write()
+  bool may_await_replicas = false;  // the client keeps its connection for await_replicas()
+  Duration time_to_log{};           // on a Cluster; see ClusterEventBuffer::write()
 };
 
 // The call of the script that takes these arguments, such as a scripts::Acquire.
@@ -82,6 +87,19 @@ class Client {
   //   the same limit.
   // So the script must do no harm if it runs twice, as another user or in another database.
   Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
+  // Leaves the script to `pipeline`. The next call() or call_in_order() must be for the same script, and
+  // takes its answer from there. From then on the client keeps no connection between two calls.
+  void announce(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call, std::size_t replicas = 0);
+  // Whether the last answer has come from the pipeline.
+  bool was_pipelined() const { return was_pipelined_; }
+
+  // These three are for ScriptPipeline. call_all() sends the scripts in one write, retries like call(), and
+  // returns the answer to each. finish_calls() must follow. turn_to() follows a fault with Cause::moved.
+  Io<std::vector<Io<Reply>>> call_all(std::span<const ScriptCall* const> calls, Instant deadline,
+                                      Interrupt interrupt);
+  void finish_calls(Interrupt interrupt);
+  bool turn_to(const Fault& moved) { return route_->redirect(moved); }
+
   // Makes call_in_order() always send the script's text at once, for a caller that might not wait for the
   // answer.
   void expect_no_second_try() { has_one_try_ = true; }
@@ -148,6 +166,10 @@ class Client {
 
   bool owes_reply() const { return connection_ != nullptr && connection_->owes_reply(); }
   Io<Reply> exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt);
+  std::optional<Io<Reply>> announced_answer(Instant deadline, Interrupt interrupt);
+  Io<void> send_all(std::span<const ScriptCall* const> calls, Instant deadline, Interrupt interrupt);
+  Io<std::vector<Io<Reply>>> exchange_all(std::span<const ScriptCall* const> calls, Instant deadline,
+                                          Interrupt interrupt);
   Io<void> send(const ScriptCall& call, Tried tried, Instant deadline, Interrupt interrupt);
   template <class Commands>
   Io<void> write_whole(const Commands& out, Instant deadline, Interrupt interrupt);
@@ -179,13 +201,17 @@ class Client {
   // The result of sending a script whose answer is still to be read. The next exchange() for a script reads
   // that answer instead of sending. Set by begin(), and when we keep waiting for a silent server.
   std::optional<Io<void>> begun_;
+  std::shared_ptr<ScriptPipeline> pipeline_;
+  std::shared_ptr<AnnouncedCall> announced_;
+  bool was_pipelined_ = false;
   Instant sent_at_{};
   bool sent_again_ = false;
   bool has_one_try_ = false;
 
   // What we have learnt of the server.
-  bool with_text_ = false;    // send EVAL, not EVALSHA, until it is answered: the script may not be cached
-  bool was_refused_ = false;  // our last write had a permanent error, such as a refused login
+  bool with_text_ = false;  // send EVAL, not EVALSHA, until it is answered: the script may not be cached
+  std::set<const Script*> cached_;  // the scripts whose text call_all() has sent
+  bool was_refused_ = false;        // our last write had a permanent error, such as a refused login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
   // Whether explain_hang_up() may still run. It runs once at most, and never after a request has succeeded or

@@ -11,7 +11,7 @@ namespace {
 
 constexpr Duration k_time = std::chrono::milliseconds(300);
 constexpr Duration k_rest = std::chrono::seconds(3);
-constexpr std::size_t k_most_kept = 100;
+constexpr std::size_t k_most_kept = 5000;
 
 bool had_no_effect(Cause cause) {
   return cause == Cause::no_contact || cause == Cause::later || cause == Cause::not_master ||
@@ -27,9 +27,11 @@ ScriptCall notes_call(const std::vector<std::string>& keys, std::string_view dou
 }  // namespace
 
 ClusterEventBuffer::ClusterEventBuffer(const Topology& topology,
-                                       const std::vector<std::string_view>& common_keys)
+                                       const std::vector<std::string_view>& common_keys,
+                                       const IdleConnections& idle)
     : keys_(common_keys.begin(), common_keys.end()),
-      client_(std::make_unique<Client>(topology, keys_.front())) {}
+      client_(std::make_unique<Client>(topology, keys_.front(), "", std::nullopt, idle)),
+      shares_connection_(idle.keeps()) {}
 ClusterEventBuffer::~ClusterEventBuffer() {
   not_before_ = {};
   write();
@@ -68,6 +70,7 @@ void ClusterEventBuffer::write(Duration time, Interrupt interrupt) {
     not_before_ = BootClock::now() + k_rest;
     if (!had_no_effect(written.error().cause)) doubtful_ = kept_.size();
   }
+  if (shares_connection_) client_->give_back_connection();
 }
 
 }  // namespace klock::redis

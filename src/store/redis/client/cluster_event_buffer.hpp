@@ -25,7 +25,8 @@ class Client;
 class ClusterEventBuffer {
  public:
   // `common_keys` are the keys of the index, the log and the statistics, from LockKeys::common().
-  ClusterEventBuffer(const Topology& topology, const std::vector<std::string_view>& common_keys);
+  ClusterEventBuffer(const Topology& topology, const std::vector<std::string_view>& common_keys,
+                     const IdleConnections& idle);
   // Tries once more to write the remaining updates.
   ~ClusterEventBuffer();
 
@@ -43,6 +44,7 @@ class ClusterEventBuffer {
  private:
   const std::vector<std::string> keys_;
   const std::unique_ptr<Client> client_;
+  const bool shares_connection_;
   std::deque<std::string> kept_;
   std::size_t doubtful_ = 0;  // so many at the front of `kept_` may have been written
   Instant not_before_{};

@@ -28,6 +28,12 @@ Io<std::unique_ptr<Connection>> IdleConnections::open(const RedisUrl& url, Login
   return Connection::open(url, login, deadline, interrupt);
 }
 
+bool IdleConnections::has(const RedisUrl& url) const {
+  if (!keeps()) return false;
+  const Locked locked(shared_->mutex);
+  return shared_->by_endpoint[describe_endpoint(url)] != nullptr;
+}
+
 void IdleConnections::give_back(std::unique_ptr<Connection> connection) const {
   if (!keeps() || !connection || connection->owes_reply() || connection->subscribed()) return;
   const Locked locked(shared_->mutex);

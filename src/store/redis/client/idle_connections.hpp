@@ -14,6 +14,7 @@ class IdleConnections {
   IdleConnections() = default;  // keeps nothing
   static IdleConnections make();
   bool keeps() const { return shared_ != nullptr; }
+  bool has(const RedisUrl& url) const;
 
   // Like Connection::open(), but takes the idle connection to that server if it is still open.
   Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,

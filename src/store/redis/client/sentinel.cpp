@@ -149,6 +149,10 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
 }
 
 Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt interrupt) {
+  // A connection that we have only lent out is as good as one that we have kept.
+  if (!has_failed_ && idle_.has(master_) && is_current(deadline, interrupt))
+    if (auto kept = idle_.open(master_, Login::master, silent_until(master_, deadline), interrupt))
+      return kept;
   auto found = find_master(deadline, interrupt);
   if (!found && found.error().error.kind == ErrorKind::unreachable) record_unreached(sentinels_);
   KLOCK_TRY(named, std::move(found));
@@ -158,6 +162,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
         Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
         FixedHint{"unless a failover is in progress, check the hosts in the URL; ", "doctor", " tells more"});
   const RedisUrl& master = master_ = std::move(named.server);
+  has_failed_ = false;
   ask_again_ = BootClock::now() + k_fresh;
   const Instant until = std::min(deadline, BootClock::now() + patience(deadline - BootClock::now()));
   auto connection = idle_.open(master, Login::master, until, interrupt);
@@ -171,6 +176,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
 }
 
 bool SentinelRoute::leads_elsewhere(const Fault& fault, Instant deadline, Interrupt interrupt) {
+  has_failed_ = true;
   if (fault.cause == Cause::closed || fault.cause == Cause::not_master) return true;
   return fault.cause == Cause::timeout && is_replaced(deadline, interrupt);
 }
@@ -182,7 +188,9 @@ bool SentinelRoute::is_current(Instant deadline, Interrupt interrupt) {
 bool SentinelRoute::is_replaced(Instant deadline, Interrupt interrupt) {
   const auto named = find_master(deadline, interrupt);
   ask_again_ = BootClock::now() + (named ? k_fresh : k_unanswered);
-  return named && named->by_most && !is_same(named->server, master_);
+  const bool is_other = named && named->by_most && !is_same(named->server, master_);
+  has_failed_ |= is_other;
+  return is_other;
 }
 
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt) {

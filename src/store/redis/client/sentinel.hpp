@@ -53,6 +53,7 @@ class SentinelRoute final : public Route {
   const IdleConnections idle_;
   std::vector<RedisUrl> sentinels_;  // in the order of asking; those that fail move to the end
   RedisUrl master_;                  // the server that open() last tried to connect to
+  bool has_failed_ = false;          // since the Sentinels have named `master_`
   Instant ask_again_{};
 };
 

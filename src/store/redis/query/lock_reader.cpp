@@ -377,14 +377,17 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
 
 Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
                                                     const std::vector<MarkerName>& markers, Instant deadline,
-                                                    Interrupt interrupt, std::string_view argument) {
+                                                    Interrupt interrupt, const Arguments& arguments) {
   std::vector<Reply> replies(markers.size());
   const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
     std::string key;
     std::vector<std::string_view> words{command, {}};
-    if (!argument.empty()) words.push_back(argument);
+    std::vector<std::string> more;
     const auto words_for = [&](std::size_t position) -> const std::vector<std::string_view>& {
       words[1] = key = once_key(markers[position].lock.key, markers[position].key);
+      if (arguments) more = arguments(position);
+      words.resize(2);
+      words.insert(words.end(), more.begin(), more.end());
       return words;
     };
     Pipeline out;

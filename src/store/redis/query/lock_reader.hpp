@@ -31,11 +31,13 @@ class LockReader {
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
                                       Interrupt interrupt, QueueDetail detail = QueueDetail::full);
 
-  // Sends `command` with the key of each marker and any `argument`, and returns the replies in the same
+  using Arguments = std::function<std::vector<std::string>(std::size_t position)>;
+
+  // Sends `command` with the key of each marker and any `arguments`, and returns the replies in the same
   // order. An error reply becomes a fault. The command must be safe to repeat.
   Io<std::vector<Reply>> send_for_markers(std::string_view command, const std::vector<MarkerName>& markers,
                                           Instant deadline, Interrupt interrupt,
-                                          std::string_view argument = {});
+                                          const Arguments& arguments = {});
 
   // See ReportStore::read_reports().
   Io<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,

@@ -18,6 +18,7 @@
 local token, ttl, how, number = Arg.token, tonumber(Arg.ttl), Arg.how, tonumber(Arg.number)
 local mode, life, details = Arg.mode, tonumber(Arg.waiter_life), Arg.details
 results[token], jobs[token] = '', Arg.job
+if Arg.in_series == Flag.yes then scopes.acquired = 'count ' end
 local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
 if how == How.unprobed then

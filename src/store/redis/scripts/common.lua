@@ -206,12 +206,14 @@ local function log_job(what, job, entry, result)
 end
 
 local is_logging = true  -- release.lua may turn it off
+-- The events that are only counted or only logged: the word for write_event(), by the event's name.
+local scopes = {}
 
 -- Logs an event. `entry` is a parsed entry of HOLDERS or WAITERS. For the other parameters see write_event() in log.lua.
 local function log(what, token, entry, facts, likely)
   if not is_logging then return end
   local result = result_of(what, token, entry)
-  local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
+  local event = {(scopes[what] or '') .. what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
                  result, likely}
   if notes then notes[#notes + 1] = {Update.event, now, event} else write_event(unpack(event)) end
   log_job(what, jobs[token], entry, result)

@@ -110,6 +110,8 @@ klock_script(release Release ${lock_parts} FAST_PATH short_release
     sent_at      # when this release was sent; see revoke_releases() in common.lua
     job          # as for acquire, but for the end
     job_start    # as `job` for renew
+    in_series    # Flag: see Claim::in_series
+    is_quiet     # Flag: see HoldEnd::is_quiet
 )
 
 klock_script(settle Settle ${lock_parts}

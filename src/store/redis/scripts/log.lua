@@ -182,11 +182,15 @@ local function fact_of(facts, name)
 end
 
 -- Logs and counts one event.
---   what    the name of the event; with '' only the result is counted
+--   what    the name of the event; with '' only the result is counted. After 'count ' the event is only counted, and after
+--           'log ' it is only logged (Event::Scope).
 --   facts   further names and values for the log
 --   likely  nil if the event is certainly not logged yet. Otherwise the event is an end of a hold that may be logged already,
 --           and `likely` says whether to assume so if the log cannot be read.
 local function write_event(what, key, id, mode, details, fence, state, facts, result, likely)
+  local only, name = string.match(what, '^(%a+) (.*)$')
+  what = name or what
+  if only == 'log' then return EVENTS and append(what, key, id, mode, details, fence, facts) end
   if likely ~= nil then
     local told = last_event(key, id)
     if ends[told or ''] or (not told and likely) then return end
@@ -209,7 +213,7 @@ local function write_event(what, key, id, mode, details, fence, state, facts, re
     local ttl = tonumber(fact_of(facts, 'ttl') or '')
     if ttl then open_hold(stats, field, open_entry(ttl, text(now), fence, mode, state, details)) end
   end
-  if not EVENTS or what == '' then return end
+  if not EVENTS or what == '' or only then return end
   local added = append(what, key, id, mode, details, fence, facts)
   if type(added) == 'string' and not kept_up then redis.pcall('PEXPIRE', EVENTS, month) end
 end

@@ -69,6 +69,12 @@ local is_forced = request and not is_release(request)
 
 -- Logs the end of the hold or, if there is no hold, the end of the wait.
 local function log_it(waiter)
+  if Arg.is_quiet == Flag.yes and not is_forced then
+    scopes.released = 'count '
+  elseif Arg.in_series == Flag.yes and holder and not ancestor then
+    scopes.acquired = 'log '
+    log('acquired', token, holder, {'waited', '0', 'at', text(holder.since)})
+  end
   if not holder then
     if waiter then log(Arg.event, token, waiter, {'waited', text(now - waiter.since), 'reason', Arg.reason}) end
   elseif Arg.event == 'lost' then

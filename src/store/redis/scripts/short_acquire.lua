@@ -1,9 +1,10 @@
 -- The fast path of acquire.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
--- the usual case: an exclusive claim without --once, for a lock that is free and has no waiters, or that was
+-- the usual case: an exclusive claim without a marker, for a lock that is free and has no waiters, or that was
 -- granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
 local token, ttl, how, details, state = Arg.token, Arg.ttl, Arg.how, Arg.details, Arg.state
 local may = redis.acl_check_cmd  -- since Redis 7.0
-if not may or not STATS or how == How.vote or Arg.mode ~= 'exclusive' or Arg.revoked ~= '' or ONCE ~= K then break end
+if not may or not STATS or how == How.vote or Arg.mode ~= 'exclusive' or Arg.revoked ~= '' then break end
+if ONCE ~= K and redis.call('EXISTS', ONCE) > 0 then break end
 
 local since
 if how == How.claim then
@@ -56,7 +57,8 @@ if type(added) == 'number' and redis.pcall('PEXPIRE', INDEX, ttl, 'NX') == 0 the
   redis.pcall('PEXPIRE', INDEX, ttl, 'GT')
 end
 local waited_text = since and text(waited) or '0'
-if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', Keep.events, '*', 'event', 'acquired', 'key', K, 'id', id,
+if Arg.in_series == Flag.no and
+   not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', Keep.events, '*', 'event', 'acquired', 'key', K, 'id', id,
                    'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl) then
   redis.pcall('XADD', EVENTS, '*', 'event', 'acquired', 'key', K, 'id', id,
               'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl)

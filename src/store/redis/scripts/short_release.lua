@@ -1,9 +1,9 @@
 -- The fast path of release.lua, with the same arguments, replies and effect. It handles the usual case: our
--- own exclusive hold, without --once or --min-hold, which nobody has joined or has asked to stop. The first
+-- own exclusive hold, without --min-hold, which nobody has joined or has asked to stop. The first
 -- waiter, if there is one, must want the lock exclusively and be listening. `break` leaves every other case
 -- to release.lua, before anything is written.
 local token = Arg.token
-if not STATS or Arg.whose ~= Whose.own or Arg.marker ~= '' or Arg.min_hold ~= '0' then break end
+if not STATS or Arg.whose ~= Whose.own or Arg.in_series ~= Arg.is_quiet or Arg.min_hold ~= '0' then break end
 if Arg.if_gone ~= IfGone.report and Arg.if_gone ~= IfGone.reclaim then break end
 if Arg.event == '' or Arg.event == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
@@ -31,11 +31,14 @@ else
     redis.call('ZREM', QUEUE, first)
   end
 end
+if Arg.marker ~= '' then redis.call('SET', ONCE, Arg.marker, 'PX', Arg.marker_life) end
 if Arg.if_gone == IfGone.reclaim then redis.call('SET', FENCE, text(fence + 1), 'PX', Keep.fence_ms) end
 local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), Arg.result
 local held_text = text(held)
-redis.pcall('XADD', EVENTS, 'MAXLEN', '~', Keep.events, '*', 'event', 'released', 'key', K, 'id', id,
-            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', Arg.reason, 'held', held_text)
+if Arg.is_quiet == Flag.no then
+  redis.pcall('XADD', EVENTS, 'MAXLEN', '~', Keep.events, '*', 'event', 'released', 'key', K, 'id', id,
+              'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', Arg.reason, 'held', held_text)
+end
 redis.pcall('HINCRBY', STATS, 'released', '1')
 count_time(STATS, 'h', held, held_text)
 if result ~= '' then

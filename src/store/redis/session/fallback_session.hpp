@@ -17,8 +17,10 @@ namespace klock::redis {
 class FallbackSession final : public Hold {
  public:
   FallbackSession(const Topology& topology, const std::string& prefix, Claim claim,
-                  const IdleConnections& idle = {})
-      : topology_(topology), prefix_(prefix), scripted_(topology, prefix, std::move(claim), idle) {}
+                  const IdleConnections& idle = {}, std::shared_ptr<ScriptPipeline> pipeline = {})
+      : topology_(topology),
+        prefix_(prefix),
+        scripted_(topology, prefix, std::move(claim), idle, std::move(pipeline)) {}
 
   // For SessionAcquisition.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -27,6 +29,12 @@ class FallbackSession final : public Hold {
 
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  void announce_check(Extend extend) override {
+    if (!plain_) scripted_.announce_check(extend);
+  }
+  void announce_release(const HoldEnd& end) override {
+    if (!plain_) scripted_.announce_release(end);
+  }
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
 

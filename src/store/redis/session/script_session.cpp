@@ -57,7 +57,7 @@ std::string_view flag(bool is_set) {
 }  // namespace
 
 ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix, Claim claim,
-                             const IdleConnections& idle)
+                             const IdleConnections& idle, std::shared_ptr<ScriptPipeline> pipeline)
     : claim_(std::move(claim)),
       keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
       once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
@@ -71,6 +71,7 @@ ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix
       keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
       allows_eviction_(allows_eviction(topology)),
       always_probes_(role_check(topology, claim_).has_value()),
+      pipeline_(std::move(pipeline)),
       client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_), idle) {}
 
 ScriptCall ScriptSession::acquire_call(std::string_view how) {
@@ -105,13 +106,17 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
   call.subscribe = how == How::enqueue;
   call.probe = probe;
   call.logs = true;
+  call.may_await_replicas = claim_.wait_replicas > 0;
   tried_ = true;
   return call;
 }
 
 void ScriptSession::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
   begun_ = enqueue ? How::enqueue : How::no_wait;
-  client_.begin(acquire_call(*begun_), deadline, interrupt);
+  if (claim_.in_series && pipeline_)
+    client_.announce(pipeline_, acquire_call(*begun_), claim_.wait_replicas);
+  else
+    client_.begin(acquire_call(*begun_), deadline, interrupt);
 }
 
 Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
@@ -147,7 +152,8 @@ Result<Attempt> ScriptSession::take(std::string_view how, Instant deadline, Inte
     const bool said_we_listen =
         std::holds_alternative<BusyReply>(reply) && how == How::enqueue && could_listen;
     KLOCK_TRY(attempt, on_reply(std::move(reply), how));
-    if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
+    if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined() &&
+        !client_.was_pipelined())
       if (auto enough = check_replicas(deadline, interrupt); !enough)
         return outcome_of<Attempt>(std::move(enough).error(), Interrupted{});
     // If we have just learnt that we may not subscribe, our entry in the queue wrongly says that we listen.
@@ -326,6 +332,11 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_
   return call;
 }
 
+void ScriptSession::announce_check(Extend extend) {
+  if (pipeline_)
+    client_.announce(pipeline_, renew_call(extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only));
+}
+
 Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
   const std::string_view ttl = extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only;
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
@@ -350,39 +361,56 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
   return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});
 }
 
-Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
-  const bool retry = std::exchange(release_sent_, true);
+// The call refers to texts that live only during `use`.
+template <class Use>
+auto ScriptSession::with_release_call(const HoldEnd& end, Instant begun, const Use& use) {
   const std::string marker =
       end.write_marker && claim_.once ? marker_json(claim_.who, claim_.once->is_fixed, end.note) : "";
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
-  const Instant begun = BootClock::now();
   const std::string sent = release_time(begun);
   const std::string job = job_argument(EventKind::released, claim_, end);
-  const scripts::Release arguments{
-      .token = claim_.token.value,
-      .if_gone = silent_ ? IfGone::report : if_gone(),
-      .marker = marker,
-      .marker_life = keep_,
-      .whose = has_joined() ? Whose::joined : whose(),
-      .min_hold = min_hold,
-      .event = silent_ ? std::string_view() : event_name(end.kind),
-      .reason = end.reason,
-      .fence = fence_,
-      .mode = hold_mode_,
-      .details = details_,
-      .state = entry_state(claim_),
-      .result = result_name(result_of(claim_, command_started_, end.succeeded)),
-      .sent_at = sent,
-      .job = job,
-      .job_start = if_gone() != IfGone::report ? job_start_ : std::string_view()};
+  const scripts::Release arguments{.token = claim_.token.value,
+                                   .if_gone = silent_ ? IfGone::report : if_gone(),
+                                   .marker = marker,
+                                   .marker_life = keep_,
+                                   .whose = has_joined() ? Whose::joined : whose(),
+                                   .min_hold = min_hold,
+                                   .event = silent_ ? std::string_view() : event_name(end.kind),
+                                   .reason = end.reason,
+                                   .fence = fence_,
+                                   .mode = hold_mode_,
+                                   .details = details_,
+                                   .state = entry_state(claim_),
+                                   .result = result_name(result_of(claim_, command_started_, end.succeeded)),
+                                   .sent_at = sent,
+                                   .job = job,
+                                   .job_start = if_gone() != IfGone::report ? job_start_ : std::string_view(),
+                                   .in_series = flag(claim_.in_series),
+                                   .is_quiet = flag(end.is_quiet)};
   ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   if (claim_.job && end.kind == EventKind::released) call.time_to_log = claim_.job->time_to_record;
+  return use(call);
+}
+
+void ScriptSession::announce_release(const HoldEnd& end) {
+  if (!pipeline_) return;
+  release_announced_ = BootClock::now();
+  with_release_call(end, *release_announced_,
+                    [this](const ScriptCall& call) { client_.announce(pipeline_, call); });
+}
+
+Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  const bool retry = std::exchange(release_sent_, true);
+  const Instant begun = std::exchange(release_announced_, std::nullopt).value_or(BootClock::now());
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
   const Instant until =
       client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
-  Io<Reply> answer = client_.call_in_order(call, until, interrupt);
-  if (client_.sent_at() >= begun && (!answer || client_.sent_again())) note_unanswered_release(claim_, begun);
+  Io<Reply> answer = with_release_call(
+      end, begun, [&](const ScriptCall& call) { return client_.call_in_order(call, until, interrupt); });
+  // An item never asks for its lock again with the same token.
+  if (!claim_.in_series && client_.sent_at() >= begun && (!answer || client_.sent_again()))
+    note_unanswered_release(claim_, begun);
   KLOCK_CHECK(answer);
   auto [result, is_asked, is_unlogged, untidy] = parse_release_reply(*answer);
   if (is_asked) {
@@ -404,15 +432,16 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
 }
 
 Result<ReleaseResult> ScriptSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
-  if (end.kind == EventKind::lost) {
+  if (end.kind == EventKind::lost && !release_announced_) {
     // A renewal may have logged the loss already. The loss of a joined hold is logged by its holder.
     if ((!loss_told_ || one_of_several_) && !has_joined()) try_release(end, deadline);
     return ReleaseResult{Released::gone};
   }
-  const bool logs_loss = holding_ && !loss_told_ && !one_of_several_ && !has_joined() && !claim_.by_token;
+  const bool logs_loss = holding_ && end.kind != EventKind::lost && !loss_told_ && !one_of_several_ &&
+                         !has_joined() && !claim_.by_token;
   holding_ = granted_ = is_loss_unlogged_ = false;
-  auto released =
-      release_with_retry([&] { return release_once(end, deadline, interrupt); }, deadline, interrupt);
+  auto released = release_with_retry([&] { return release_once(end, deadline, interrupt); },
+                                     release_announced_ ? Instant() : deadline, interrupt);
   if (released && released->status != Released::interrupted) release_sent_ = false;
   if (logs_loss && is_loss_unlogged_)
     try_release({EventKind::lost, "the hold was gone at its release"},

@@ -18,8 +18,9 @@ namespace klock::redis {
 // settle(), return_vote() and note() in place of begin(), attempt() and cancel().
 class ScriptSession final : public Hold {
  public:
+  // `pipeline` is for Claim::is_pipelined.
   ScriptSession(const Topology& topology, const std::string& prefix, Claim claim,
-                const IdleConnections& idle = {});
+                const IdleConnections& idle = {}, std::shared_ptr<ScriptPipeline> pipeline = {});
 
   // For SessionAcquisition.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -28,6 +29,8 @@ class ScriptSession final : public Hold {
 
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  void announce_check(Extend extend) override;
+  void announce_release(const HoldEnd& end) override;
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
 
@@ -61,6 +64,8 @@ class ScriptSession final : public Hold {
   // Each `how`, like `begun_`, is a value of How.
   ScriptCall acquire_call(std::string_view how);
   ScriptCall renew_call(std::string_view ttl, std::string_view end_to_shorten = {});
+  template <class Use>
+  auto with_release_call(const HoldEnd& end, Instant begun, const Use& use);
   std::string_view whose() const;
   std::string_view if_gone() const;
   bool has_joined() const { return token_ != claim_.token.value; }
@@ -112,6 +117,8 @@ class ScriptSession final : public Hold {
   // Until then a lock whose queue the server has forgotten is left to its holder. It is k_never while we are
   // in the queue with Claim::reclaim, and nothing is forgotten.
   Instant reclaim_end_{};
+  const std::shared_ptr<ScriptPipeline> pipeline_;
+  std::optional<Instant> release_announced_;
   Client client_;
 };
 

@@ -44,6 +44,12 @@ struct WriteReply {
   std::uint64_t fence = 0;  // what the store has written for Change::new_fence
 };
 
+struct Write {
+  const std::string& key;
+  const Record& read;
+  Change change;
+};
+
 // One connection, for one thread at a time. It connects when it is needed.
 class Backend {
  public:
@@ -54,6 +60,11 @@ class Backend {
   // `read` is the record from which the change was made. After an error the outcome is unknown.
   virtual Result<WriteReply> write(const std::string& key, const Record& read, const Change& change,
                                    Limits limits) = 0;
+
+  // These two do the same for many locks, none of which may come twice. They return one element for each. By
+  // default each lock takes a request. A backend may answer `conflict` for a change that only write() can do.
+  virtual Result<std::vector<Record>> read_all(const std::vector<Query>& queries, Limits limits);
+  virtual Result<std::vector<WriteReply>> write_all(const std::vector<Write>& writes, Limits limits);
 
   // For a client that keeps losing against faster ones. Gives the record a new version, and sets
   // Record::priority_until to `time` from now; the next change with a header ends the priority. Returns the
@@ -79,13 +90,6 @@ class Backend {
   // Likewise for a holder, which gives up its connection only if the holders of many locks would fill the
   // store.
   virtual bool is_crowded_by_holders(Limits limits) = 0;
-  // If the store cannot tell whether others wait for our connection: the time from which it counts as
-  // crowded. Known after a read.
-  virtual Instant end_of_turn() const { return k_never; }
-  // After that time: whether all clients together have so few connections that a holder may keep its own all
-  // the same. Asks the store; false if it does not answer.
-  virtual bool has_few_connections(Limits) { return false; }
-
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;
 };

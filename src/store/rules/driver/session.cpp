@@ -26,33 +26,89 @@ bool is_same_stop(const Entry& before, const Entry& after) {
   return before.stop->released == after.stop->released;
 }
 
+// A renewal that needs no more than the caller's own entries. The reply is nullopt for any other.
+Decision<std::optional<Renewal>> renew_own_entries(const Record& record, const Caller& caller,
+                                                   Hold::Extend extend) {
+  auto decision = renew(record, caller, extend);
+  if (!std::holds_alternative<Renewed>(decision.reply) || decision.change.header)
+    return {std::nullopt, {}, caller.memory};
+  return {std::move(decision.reply), std::move(decision.change), std::move(decision.memory)};
+}
+
 }  // namespace
 
-Session::Session(std::unique_ptr<Backend> backend, Claim claim)
-    : backend_(std::move(backend)), caller_(std::move(claim)) {}
+Session::Session(std::unique_ptr<Backend> backend, Claim claim, std::shared_ptr<Pipeline> pipeline)
+    : backend_(std::move(backend)), pipeline_(std::move(pipeline)), caller_(std::move(claim)) {}
+
+template <class Rule>
+auto Session::decide(const Record& record, const Rule& rule) {
+  read_time_ = record.received - record.sent;
+  caller_.listens = backend_->can_listen();
+  caller_.kept_connections = backend_->kept_connections();
+  auto decision = rule(record);
+  // A waiter listens from the change on that puts it into the queue, so it misses no wake-up.
+  if (const auto& own = decision.memory.own; own && own->state == State::waiting && !own->asleep)
+    backend_->listen_for(caller_.id);
+  for (Event& event : decision.change.events)
+    if (event.id == caller_.claim.token.id()) event.job = caller_.claim.job;
+  return decision;
+}
+
+// The next apply() must be for the same rule.
+template <class Rule>
+void Session::announce(Query query, Rule rule) {
+  if (!pipeline_) return;
+  announced_ = std::make_shared<Transaction>(Transaction{
+      std::move(query), [this, rule](const Record& record) { return decide(record, rule).change; }});
+  pipeline_->add(announced_);
+}
 
 template <class Reply, class Rule>
 Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
   std::optional<Decision<Reply>> decision;
-  const auto decide = [&](const Record& record) {
-    read_time_ = record.received - record.sent;
-    caller_.listens = backend_->can_listen();
-    caller_.kept_connections = backend_->kept_connections();
-    decision = rule(record);
-    // A waiter listens from the change on that puts it into the queue, so it misses no wake-up.
-    if (const auto& own = decision->memory.own; own && own->state == State::waiting && !own->asleep)
-      backend_->listen_for(caller_.id);
-    for (Event& event : decision->change.events)
-      if (event.id == caller_.claim.token.id()) event.job = caller_.claim.job;
-    return std::move(decision->change);
+  if (const auto announced = std::exchange(announced_, {})) {
+    pipeline_->run(limits);
+    tries_ = {.in_doubt = tries_.in_doubt || announced->tries.in_doubt, .fence = announced->tries.fence};
+    KLOCK_CHECK(announced->outcome);
+    // The rules are pure, so this is the decision whose change has been written.
+    if (*announced->outcome) decision = decide(**announced->outcome, rule);
+  }
+  const auto try_rule = [&](const Record& record) {
+    return std::move(decision.emplace(decide(record, rule)).change);
   };
-  KLOCK_CHECK(transact(*backend_, query, decide, limits, tries_));
+  if (!decision) KLOCK_CHECK(transact(*backend_, query, try_rule, limits, tries_));
   caller_.memory = std::move(decision->memory);
   return Result<Reply>(std::in_place, std::move(decision->reply));
 }
 
+void Session::begin(bool enqueue, Instant /*deadline*/, Interrupt /*interrupt*/) {
+  if (caller_.claim.in_series)
+    announce(record_with_marker(),
+             [=, this](const Record& record) { return rules::attempt(record, caller_, enqueue); });
+}
+
+void Session::announce_check(Extend extend) {
+  if (caller_.memory.own)
+    announce(own_entries(),
+             [=, this](const Record& record) { return renew_own_entries(record, caller_, extend); });
+  else
+    announce(whole_record(),
+             [=, this](const Record& record) { return rules::renew(record, caller_, extend); });
+}
+
+void Session::announce_release(const HoldEnd& end) {
+  announce(whole_record(),
+           [=, this](const Record& record) { return rules::release(record, caller_, end, tries_.in_doubt); });
+}
+
 Query Session::whole_record() const {
   return {caller_.claim.lock.key};
+}
+
+Query Session::record_with_marker() const {
+  Query query = whole_record();
+  if (caller_.claim.once) query.once = caller_.claim.once->key;
+  return query;
 }
 
 Query Session::own_entries() const {
@@ -66,11 +122,10 @@ bool Session::is_waiting() const {
 }
 
 Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
-  Query query = whole_record();
+  Query query = record_with_marker();
   // A waiter that pauses for long would miss its turn.
   query.is_urgent = is_waiting() && !caller_.memory.own->asleep;
   const bool has_waited = is_waiting();
-  if (caller_.claim.once) query.once = caller_.claim.once->key;
   for (;;) {
     auto answer = apply<Result<Attempt>>(query, {deadline, interrupt}, [&](const Record& record) {
       auto decision = rules::attempt(record, caller_, enqueue);
@@ -119,27 +174,12 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
 // Decides whether a new holder keeps its connection.
 void Session::settle_as_holder(Limits limits) {
   // Each lock of a run has a connection of its own, and a few runs with many locks must not fill the store.
-  // Nor must the many workers of a batch.
-  const bool is_one_of_many =
-      caller_.claim.in_series || caller_.claim.earlier_locks > backend_->kept_connections() / 2;
-  if (is_one_of_many && backend_->is_crowded(limits)) give_way(limits);
+  const bool is_one_of_many = caller_.claim.earlier_locks > backend_->kept_connections() / 2;
+  if (is_one_of_many && backend_->is_crowded(limits)) is_crowded_ = true;
   // A detached hold may never be released, so its share of the cleaning is done now.
   if (caller_.claim.detached)
     backend_->finish({std::min(limits.deadline, BootClock::now() + caller_.claim.ttl / 4), limits.interrupt});
   if (is_crowded_ == true) backend_->disconnect();
-}
-
-// The items of a batch can be more than a pooler has sessions, so each has only a turn.
-Instant Session::end_of_turn() const {
-  return caller_.claim.in_series && !outstays_turn_ && is_crowded_ != true ? backend_->end_of_turn()
-                                                                           : k_never;
-}
-
-// An item that gives its session up may get none back for its renewals, so the items of a small call keep
-// theirs. The decision is final.
-void Session::give_way(Limits limits) {
-  outstays_turn_ = end_of_turn() != k_never && backend_->has_few_connections(limits);
-  is_crowded_ = !outstays_turn_;
 }
 
 void Session::cancel(const WaitEnd& end, Instant deadline) {
@@ -164,11 +204,8 @@ Result<Renewal> Session::check(Extend extend, Instant deadline, Interrupt interr
 // The usual renewal reads and writes only its own entry, so its cost does not grow with the other clients,
 // and none of them can defeat it.
 Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
-  const auto by_own_entries = [&](const Record& record) -> Decision<std::optional<Renewal>> {
-    auto decision = rules::renew(record, caller_, extend);
-    if (!std::holds_alternative<Renewed>(decision.reply) || decision.change.header)
-      return {std::nullopt, {}, caller_.memory};
-    return {std::move(decision.reply), std::move(decision.change), std::move(decision.memory)};
+  const auto by_own_entries = [&](const Record& record) {
+    return renew_own_entries(record, caller_, extend);
   };
   if (caller_.memory.own) {
     KLOCK_TRY(renewal, apply<std::optional<Renewal>>(own_entries(), limits, by_own_entries));
@@ -182,15 +219,10 @@ Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
 
 Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
-  // A request that times out costs the connection, so it gets the time of a renewal even if one is due.
-  if (const Instant now = BootClock::now(); now >= end_of_turn())
-    give_way({now + renewal_timeout(caller_.claim.ttl), interrupt});
   if (is_crowded_ == true || caller_.memory.other_holders >= backend_->kept_connections())
     return sleep_as_holder(until, interrupt);
-  const Instant end = std::min(until, end_of_turn());
-  auto wake = wait_as_holder(end, interrupt);
-  if (!wake && is_raised(interrupt)) return Wake::interrupted;
-  return wake && *wake == Wake::timeout && end < until ? wait_for_change(until, interrupt) : wake;
+  auto wake = wait_as_holder(until, interrupt);
+  return !wake && is_raised(interrupt) ? Wake::interrupted : wake;
 }
 
 // This holder hears of a stop request at its next renewal. Holders that have started together would all log
@@ -255,6 +287,7 @@ Result<Release> Session::try_release(const HoldEnd& end, Limits limits) {
 
 Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const Limits limits{deadline, interrupt};
+  const bool has_one_try = announced_ || end.kind == EventKind::lost;
   for (Backoff pauses = k_retry_pauses;;) {
     auto released = try_release(end, limits);
     if (released && released->asked) return await_release(limits);
@@ -266,8 +299,7 @@ Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Int
       return std::move(released->result);
     }
     const Instant again = BootClock::now() + pauses.next();
-    const bool is_hopeless =
-        !is_transient(released.error().kind) || again >= deadline || end.kind == EventKind::lost;
+    const bool is_hopeless = !is_transient(released.error().kind) || again >= deadline || has_one_try;
     if (!sleep_until(is_hopeless ? Instant() : again, interrupt)) return ReleaseResult{Released::interrupted};
     if (is_hopeless) return Unexpected(std::move(released).error());
   }

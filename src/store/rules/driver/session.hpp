@@ -12,14 +12,17 @@ namespace klock::rules {
 
 class Session final : public Hold {
  public:
-  Session(std::unique_ptr<Backend> backend, Claim claim);
+  // `pipeline` is for Claim::is_pipelined.
+  Session(std::unique_ptr<Backend> backend, Claim claim, std::shared_ptr<Pipeline> pipeline = {});
 
-  void begin(bool /*enqueue*/, Instant /*deadline*/, Interrupt /*interrupt*/) {}
+  void begin(bool enqueue, Instant deadline, Interrupt interrupt);
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
   // After a write whose outcome is unknown, it may take a second even if `deadline` is earlier.
   void cancel(const WaitEnd& end, Instant deadline);
 
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  void announce_check(Extend extend) override;
+  void announce_release(const HoldEnd& end) override;
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
@@ -29,12 +32,15 @@ class Session final : public Hold {
   template <class Reply, class Rule>
   Result<Reply> apply(const Query& query, Limits limits, Rule rule);
 
+  template <class Rule>
+  auto decide(const Record& record, const Rule& rule);
+  template <class Rule>
+  void announce(Query query, Rule rule);
   Query whole_record() const;
+  Query record_with_marker() const;
   Query own_entries() const;
   bool is_waiting() const;
   void settle_as_holder(Limits limits);
-  Instant end_of_turn() const;
-  void give_way(Limits limits);
   Result<Renewal> try_renewal(Extend extend, Limits limits);
   Result<bool> has_news(Limits limits);
   Result<Wake> sleep_as_holder(Instant until, Interrupt interrupt);
@@ -43,13 +49,14 @@ class Session final : public Hold {
   Result<ReleaseResult> await_release(Limits limits);
 
   const std::unique_ptr<Backend> backend_;
+  const std::shared_ptr<Pipeline> pipeline_;
+  std::shared_ptr<Transaction> announced_;
   Caller caller_;
   Duration read_time_{};  // of the last read for a rule
   Tries tries_;
   std::optional<Instant> next_poll_;      // when a holder that is not listening looks for a stop request
   std::optional<Instant> early_renewal_;  // see sleep_as_holder()
   std::optional<bool> is_crowded_;        // a holder asks once, after its first look
-  bool outstays_turn_ = false;            // see give_way()
 };
 
 }  // namespace klock::rules

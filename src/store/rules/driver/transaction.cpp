@@ -4,6 +4,7 @@
 #include "util/random.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace klock::rules {
 namespace {
@@ -78,7 +79,79 @@ Status try_until_written(Backend& backend, const Query& query,
   }
 }
 
+constexpr int k_shared_tries = 3;
+
+// Leaves those in `open` that have met a conflict, or an error.
+Status try_all(Backend& backend, std::vector<Transaction*>& open, Limits limits) {
+  std::vector<Query> queries;
+  for (const Transaction* const one : open) queries.push_back(one->query);
+  KLOCK_TRY(records, backend.read_all(queries, limits));
+  std::vector<Write> writes;
+  std::vector<Transaction*> writers;
+  for (std::size_t i = 0; i < records.size(); ++i) {
+    Change change = open[i]->decide(records[i]);
+    if (change.is_empty()) {
+      open[i]->outcome = std::move(records[i]);
+    } else if (!change.header || !has_priority(records[i])) {
+      writes.push_back({open[i]->query.key, records[i], std::move(change)});
+      writers.push_back(open[i]);
+    }
+  }
+  open.clear();
+  if (writes.empty()) return {};
+  const auto replies = backend.write_all(writes, limits);
+  Status status = replies ? Status() : Unexpected(replies.error());
+  for (std::size_t i = 0; i < writes.size(); ++i) {
+    const WriteReply reply = replies ? replies->at(i) : WriteReply{Written::unknown};
+    Transaction& one = *writers[i];
+    one.tries.fence = reply.fence;
+    one.tries.in_doubt = reply.outcome == Written::unknown && writes[i].change.header;
+    if (reply.outcome == Written::unknown && status)
+      status = failure(ErrorKind::unreachable, "the connection was lost");
+    if (reply.outcome == Written::done)
+      one.outcome = writes[i].read;
+    else
+      open.push_back(&one);
+  }
+  return status;
+}
+
 }  // namespace
+
+Result<std::vector<Record>> Backend::read_all(const std::vector<Query>& queries, Limits limits) {
+  std::vector<Record> records;
+  for (const Query& query : queries) {
+    KLOCK_TRY(record, read(query, limits));
+    records.push_back(std::move(record));
+  }
+  return records;
+}
+
+Result<std::vector<WriteReply>> Backend::write_all(const std::vector<Write>& writes, Limits limits) {
+  std::vector<WriteReply> replies;
+  for (const auto& [key, read, change] : writes) {
+    KLOCK_TRY(reply, write(key, read, change, limits));
+    replies.push_back(reply);
+  }
+  return replies;
+}
+
+void transact_all(Backend& backend, std::vector<Transaction*> transactions, Limits limits) {
+  std::set<std::string_view> keys;
+  std::erase_if(transactions, [&](const Transaction* one) { return !keys.insert(one->query.key).second; });
+  for (int tries = 0; tries < k_shared_tries && !transactions.empty(); ++tries)
+    if (const Status tried = try_all(backend, transactions, limits); !tried) {
+      for (Transaction* const one : transactions) one->outcome = Unexpected(tried.error());
+      return;
+    }
+}
+
+void Pipeline::run(Limits limits) {
+  std::vector<Transaction*> transactions;
+  const auto announced = std::exchange(announced_, {});
+  for (const auto& one : announced) transactions.push_back(one.get());
+  transact_all(*backend_, std::move(transactions), limits);
+}
 
 Status transact(Backend& backend, const Query& query, const std::function<Change(const Record&)>& decide,
                 Limits limits, Tries& tries) {

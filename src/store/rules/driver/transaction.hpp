@@ -6,6 +6,7 @@
 #include "store/rules/rules.hpp"
 
 #include <functional>
+#include <memory>
 
 namespace klock::rules {
 
@@ -21,6 +22,35 @@ struct Tries {
 // client that still loses, as a distant one does against near ones, claims priority.
 Status transact(Backend& backend, const Query& query, const std::function<Change(const Record&)>& decide,
                 Limits limits, Tries& tries);
+
+// One of many transactions that share their requests.
+struct Transaction {
+  Query query;
+  std::function<Change(const Record&)> decide;
+  // The record from which the written change was made. nullopt without an error: nothing was written, and the
+  // caller has to use transact().
+  Result<std::optional<Record>> outcome = std::nullopt;
+  Tries tries = {};
+};
+
+// Like transact() for each, but with one read and one write for all, which are repeated a few times for those
+// that have met a conflict.
+void transact_all(Backend& backend, std::vector<Transaction*> transactions, Limits limits);
+
+// The transactions that the sessions of pipelined claims have announced; see Hold::announce_check().
+class Pipeline {
+ public:
+  explicit Pipeline(std::unique_ptr<Backend> backend) : backend_(std::move(backend)) {}
+
+  Backend& backend() const { return *backend_; }
+  void add(std::shared_ptr<Transaction> transaction) { announced_.push_back(std::move(transaction)); }
+  // Performs the transactions that were added since the last call.
+  void run(Limits limits);
+
+ private:
+  const std::unique_ptr<Backend> backend_;
+  std::vector<std::shared_ptr<Transaction>> announced_;
+};
 
 // LockStore::evict() for a backend.
 std::vector<Result<EvictionResult>> evict_all(Backend& backend, const EvictionRequest& request,

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: MIT
+#include "app/each/item_failure.hpp"
+
+#include "app/run/run.hpp"
+#include "app/run/start_hint.hpp"
+#include "util/text/join.hpp"
+#include "util/text/shell_word.hpp"
+
+namespace klock {
+
+FailureText describe_failed_command(const Batch& batch, const Settings& settings, std::string_view item,
+                                    const CommandOutcome& end) {
+  std::string cause = describe_end(end);
+  if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on; signal != 0)
+    cause = "the command was interrupted by SIG" + signal_name(signal);
+  else if (end.stopped != StopCause::none)
+    cause = "the command was stopped";
+  std::string why = cause;
+  const auto script =
+      batch.line.is_item_the_string() ? std::optional(std::string(item)) : batch.request.shell_command;
+  std::vector<std::string> hints{broken_pipe_hint(script, end)};
+  RunOutcome outcome{batch.request.name};
+  outcome.decide(end, settings, batch.shown_command_of(item).front(),
+                 [&](const std::string& what, const std::string& advice) {
+                   why = what;
+                   hints = {advice};
+                 });
+  if (const auto killed = warn_of_kill(end.outlasted)) {
+    why += "; " + killed->what;
+    hints.push_back(killed->hint);
+  }
+  if (const auto path = batch.output_path_of(item)) hints.push_back("its output is in " + shell_word(*path));
+  std::erase(hints, "");
+  // Only the words about a failed start, or about the command's own status, can name the program.
+  return {why, join(hints, "; "),
+          end.exec_error || outcome.report.outcome == Outcome::completed ? cause : why};
+}
+
+FailureText describe_missing_program(const Batch& batch, std::string_view item,
+                                     const Plan::Missing& missing) {
+  const std::string program = batch.shown_command_of(item).front();
+  return {describe_failed_start(program, missing.error), missing_program_hint(program, Caller::each),
+          describe_failed_start("the command", missing.error)};
+}
+
+FailureText describe_unfit_file(const FileState& file) {
+  if (file.error != 0) return {system_failure("cannot examine the file", file.error).error.what};
+  return {"it is not a regular file", "with --changed, list only files"};
+}
+
+FailureText describe_other_file() {
+  return {
+      "another file of this name was done before",
+      "to do each new version, give --changed; to do this file, --clear its mark; if only the name counts, "
+      "give --once done"};
+}
+
+}  // namespace klock

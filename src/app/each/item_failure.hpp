@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+// The words for an item of `klock each` that has failed. These functions may read the program's file.
+#pragma once
+
+#include "app/each/batch.hpp"
+#include "app/run/plan.hpp"
+#include "app/run/supervisor.hpp"
+
+namespace klock {
+
+struct FailureText {
+  std::string why;
+  std::string hint = {};
+  std::string cause = why;  // see ItemResult::cause
+};
+
+// Words the end of the command of `item` as `klock run` would, but in one line.
+FailureText describe_failed_command(const Batch& batch, const Settings& settings, std::string_view item,
+                                    const CommandOutcome& end);
+FailureText describe_missing_program(const Batch& batch, std::string_view item, const Plan::Missing& missing);
+// For --changed. Precondition: `file` is neither regular nor missing.
+FailureText describe_unfit_file(const FileState& file);
+FailureText describe_other_file();  // without --changed
+
+}  // namespace klock

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/client/script_pipeline.hpp"
+
+#include "store/redis/client/cluster.hpp"
+
+#include <algorithm>
+
+namespace klock::redis {
+namespace {
+
+constexpr int k_pipeline_passes = 3;
+constexpr Milliseconds k_time_for_replicas(1000);
+
+}  // namespace
+
+AnnouncedCall::AnnouncedCall(const ScriptCall& original, std::size_t wanted_replicas)
+    : call(original), replicas(wanted_replicas) {
+  words.reserve(call.keys.size() + call.common_keys.size() + call.arguments.size());
+  for (auto* const views : {&call.keys, &call.common_keys, &call.arguments})
+    for (std::string_view& view : *views) view = words.emplace_back(view);
+}
+
+Client& ScriptPipeline::client_for(const std::string& server, std::string_view key) {
+  return clients_.try_emplace(server, topology_, key, "", check_, idle_).first->second;
+}
+
+void ScriptPipeline::run(Instant deadline, Interrupt interrupt) {
+  const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
+  for (int pass = 0; pass < k_pipeline_passes && !announced_.empty(); ++pass) {
+    std::map<Client*, Calls> by_client;
+    for (auto& one : std::exchange(announced_, {})) {
+      const std::string_view key = one->call.keys.front();
+      by_client[&client_for(is_cluster ? server_of_slot_[slot_of(key)] : "", key)].push_back(std::move(one));
+    }
+    // A master that is away must not use up the time of the others.
+    auto left = std::ssize(by_client);
+    for (const auto& [client, calls] : by_client) {
+      const Instant now = BootClock::now();
+      run_on(*client, calls, now + (deadline - now) / left--, interrupt);
+    }
+  }
+  announced_.clear();
+}
+
+// Announces those calls anew that belong to another server.
+void ScriptPipeline::run_on(Client& client, const Calls& calls, Instant deadline, Interrupt interrupt) {
+  std::vector<const ScriptCall*> scripts;
+  std::size_t replicas = 0;
+  for (const auto& one : calls) {
+    scripts.push_back(&one->call);
+    replicas = std::max(replicas, one->replicas);
+  }
+  const Instant begun = BootClock::now();
+  auto answers = client.call_all(scripts, deadline, interrupt);
+  const std::int64_t have =
+      answers && replicas > 0
+          ? client.await_replicas(replicas, k_time_for_replicas, deadline, interrupt).value_or(0)
+          : 0;
+  client.finish_calls(interrupt);
+  for (std::size_t i = 0; i < calls.size(); ++i) {
+    AnnouncedCall& one = *calls[i];
+    one.sent_at = begun;
+    one.sent_again |= client.sent_again();
+    if (!answers) {
+      one.answer = Unexpected<Fault>(answers.error());
+    } else if (Io<Reply>& answer = answers->at(i); answer) {
+      if (have >= static_cast<std::int64_t>(one.replicas)) one.answer = std::move(answer);
+    } else if (const Fault& fault = answer.error(); fault.cause == Cause::moved) {
+      const std::string_view key = one.call.keys.front();
+      if (client_for(server_of_slot_[slot_of(key)] = fault.server, key).turn_to(fault))
+        announced_.push_back(calls[i]);
+    }
+  }
+}
+
+}  // namespace klock::redis

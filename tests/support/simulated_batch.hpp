@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: MIT
+// The schedules of the calls of one batch, in virtual time, around a store that may be far or fail. Whatever
+// the plan, the simulation checks the rules that hold for every batch, with the assertions of GoogleTest.
+#pragma once
+
+#include "app/each/list/schedule.hpp"
+
+#include <map>
+#include <random>
+
+namespace klock::test {
+
+struct BatchPlan {
+  std::size_t items = 0;
+  std::size_t calls = 1;
+  ScheduleLimits limits = {};
+  Duration round_trip{};
+  // A command takes a random time between these two, unless `time_of` gives another for its first item.
+  Duration shortest{}, longest = shortest;
+  std::function<std::optional<Duration>(std::size_t call, std::size_t item)> time_of = {};
+  Duration flush_time{};
+  bool is_shuffled = false;
+  bool may_count = true;  // the calls see each other
+  unsigned failing_percent = 0;
+  std::set<std::size_t> failing_items = {};
+  unsigned unstarted_percent =
+      0;  // of the items whose turn has come: they are given back, or their files change
+  unsigned lost_reply_percent = 0;
+  Instant outage_from = k_never, outage_until = k_never;
+  Instant drain_at = k_never;
+  // What somebody outside of the simulation does with an item.
+  std::function<ItemState(std::size_t item, Instant now)> state_of = {};
+  std::function<void(const class SimulatedBatch&)> each_second = {};
+};
+
+// An item has the same number in all calls, which is its place in the list unless the lists are shuffled.
+class SimulatedBatch {
+ public:
+  struct Start {
+    std::size_t call, item;
+    Instant time;
+  };
+  struct Call {
+    std::size_t index = 0;
+    std::string text;                  // one byte for each item
+    Items items;                       // views into `text`
+    std::vector<std::size_t> numbers;  // by position
+    std::optional<Schedule> schedule;
+    bool has_ended = false;
+    Instant wakes = k_never;
+    std::size_t commands = 0, held = 0, most_held = 0, failed = 0, done = 0;
+    std::map<std::size_t, Instant> ready, unmarked;  // since when
+    std::set<std::size_t> tried;
+    Items unflushed;
+  };
+
+  // Returns when all calls have ended.
+  SimulatedBatch(BatchPlan plan, unsigned seed);
+
+  std::size_t done_by(Instant time) const;
+  double seconds() const { return std::chrono::duration<double>(end.time_since_epoch()).count(); }
+
+  std::deque<Call> calls;
+  std::vector<Start> starts;
+  std::vector<Instant> marks, flushes;
+  std::size_t lost_races = 0, takes = 0, given_back = 0;
+  Instant now{}, end{};
+
+ private:
+  using Event = std::function<void()>;
+
+  bool happens(unsigned percent) { return random_() % 100 < percent; }
+  Duration one_way();
+  void after(Duration delay, Call& call, Event event);
+  void request(Call& call, Event at_store, Event on_answer, Event on_error);
+  void read(Call& call, Event at_store, Event on_answer);
+  static std::size_t number_of(const Call& call, std::string_view item);
+  ItemState state_of(std::size_t item) const;
+  void follow(Call& call);
+  void perform(Call& call, Schedule::Step::Kind kind);
+  void read_marks(Call& call, const Items& items, const std::function<void(const std::vector<bool>&)>& then);
+  void recount(Call& call);
+  void inspect(Call& call);
+  void take(Call& call);
+  void start(Call& call);
+  void check_start(Call& call, const Items& items);
+  void check_locks(Call& call, const Items& items);
+  void end_command(Call& call, const Items& items);
+  void release(Call& call, std::string_view item, bool marks, const Event& then);
+  void mark(Call& call, std::string_view item);
+  void give_back(Call& call, std::string_view item);
+  void check_end(const Call& call) const;
+  void check_turns(const Call& call) const;
+
+  const BatchPlan plan_;
+  std::mt19937 random_;
+  std::vector<const Call*> holders_;
+  std::vector<bool> marked_;
+  std::multimap<Instant, std::pair<Call*, Event>> events_;
+};
+
+}  // namespace klock::test

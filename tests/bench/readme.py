@@ -15,7 +15,7 @@ from report import text as number
 END = "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("idle", "latency", "each", "calls")  # beside the ratios
+MEASURES = ("idle", "latency", "each", "rates", "calls")  # beside the ratios
 
 
 def markdown(head, rows, figures_right=False):
@@ -49,6 +49,7 @@ LOCKS = (("flock", "flock", "flock"),
          ("PostgreSQL", "**klock, PostgreSQL**", "PostgreSQL"),
          ("etcdctl", "`etcdctl lock`", "etcdctl"))
 STORES = {"local store": "local", "Redis": "Redis", "PostgreSQL": "PostgreSQL"}
+KLOCK_ON = {label: f"klock, {name}" for label, name in STORES.items()}
 
 TABLES = {
     "run": Table("ratios", "tool", {"ms": "figure"}, {
@@ -66,9 +67,16 @@ TABLES = {
         "**klock, PostgreSQL**": "PostgreSQL",
         "GNU parallel `--joblog`, started from dash": "parallel, dash",
         "GNU parallel `--joblog`, started from bash": "parallel, bash"}),
-    "done": Table("each-done", "store", {"ms": "ms"}, STORES),
-    "calls": Table("calls-near", "store", {"1 call, s": "calls: 1", "4 calls, s": "calls: 4", "20 calls, s": "calls: 20"},
-                   {label: f"klock, {name}" for label, name in STORES.items()}),
+    "rates": Table("rates", "items", STORES, {
+        "`true`": "true",
+        "a shell that writes a small file": "a small file",
+        "`true`, with `--max-args 100`": "--max-args 100"}),
+    "distant-rates": Table("rates", "round trip", {"Redis": "Redis", "PostgreSQL": "PostgreSQL"}, {
+        "2 ms": "true, 2 ms away",
+        "20 ms": "true, 20 ms away"}),
+    "done": Table("rates-done", "store", {"a call, ms": "ms", "rate against make": "x make", "`--dry-run`, ms": "--dry-run, ms",
+                                          "`--clear`, ms": "--clear, ms"}, KLOCK_ON),
+    "calls": Table("calls-near", "store", {"1 call, s": "calls: 1", "4 calls, s": "calls: 4", "20 calls, s": "calls: 20"}, KLOCK_ON),
     "distance": Table("latency", "Redis", {"round trips before the command": "round trips before", "round trips after": "round trips after",
                                            "ms in all, 30 ms away": "ms at 30 ms"}, {
         "one server": "one server",

@@ -67,24 +67,17 @@ def time_to_go(bench: Bench, report: Report, urls: dict[str, str]) -> None:
                ["store", "least, x", "most, x", "worst error, %"], rows)
 
 
-def scripts(bench: Bench) -> int:
-    return sum(one["calls"] for name, one in bench.server.client().info("commandstats").items() if name.startswith("cmdstat_eval"))
-
-
 def distant_calls(bench: Bench, report: Report) -> None:
-    count, rows = 20 if bench.quick else 200, []
+    """One call does only a tenth of the items, as its rate is even."""
+    count, rows = 100 if bench.quick else 1000, []
     with contextlib.ExitStack() as stack:
         network = Network(stack)
-        url = f"redis://127.0.0.1:{network.distant(bench.server.port)}"
+        network.round_trip, url = 0.1, f"redis://127.0.0.1:{network.distant(bench.server.port)}"
         for who, klock in bench.binaries.items():
-            network.round_trip = 0.1
-            one, *more = (seconds(bench, count, *call(klock, url), "true", calls=calls) for calls in CALLS)
-            network.round_trip, before = 0.05, scripts(bench)
-            seconds(bench, count, *call(klock, url), "true", calls=8)
-            # An item and a call each take two scripts. The few renewals of the calls count as lost races.
-            rows.append([who, one, *(one / other for other in more), (scripts(bench) - before - 2 * 8) / count - 2])
-    report.add("calls-distant", f"{count} items of true, on a Redis 100 ms away; for the lost races eight calls, and 50 ms",
-               ["binary", "1 call, s", *(f"{calls} calls, x" for calls in CALLS[1:]), "lost races an item"], rows)
+            one, many = (items / seconds(bench, items, *call(klock, url), "-c", "exec sleep 0.2", calls=calls)
+                         for items, calls in ((count // 10, 1), (count, 20)))
+            rows.append([who, one, many / one])
+    report.add("calls-distant", f"{count:,} items of 0.2 s, on a Redis 100 ms away", ["binary", "1 call, items/s", "20 calls, x"], rows)
 
 
 def ideal_time(durations: list[float], slots: int) -> float:

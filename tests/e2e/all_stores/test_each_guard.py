@@ -10,6 +10,7 @@ from support.each import GATED, STUBBORN, await_output, idle_guards, only_comman
 from support.every_kind import on
 from support.proc import alive, children, status_field, wait_until
 from support.runner import SHORT_LEASE, let_go
+from support.servers import PausingProxy
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
@@ -54,6 +55,22 @@ def test_if_klock_dies_the_guards_stop_a_later_item_store_the_marks_and_release(
     events = [json.loads(line) for line in anywhere.run("log", "--json", "n:*").out.splitlines()]
     assert [(event["name"], event["event"]) for event in events] == [("n:a", "acquired"), ("n:a", "released")]
     assert events[0]["id"] == events[1]["id"] and "klock was killed" in events[1]["reason"]
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("kind, release", [("redis", b"exit 0"), ("postgres", b"marked AS")])
+def test_if_klock_dies_before_it_hears_of_a_release_no_loss_is_logged(request, kind, release):
+    klock, server = request.getfixturevalue(f"on_{kind}"), request.getfixturevalue(kind)
+    with PausingProxy(server, release) as proxy:
+        call = each.start(klock, "a", "true", env={"KLOCK_URL": server.url.replace(f":{server.port}", f":{proxy.port}")})
+        wait_until(proxy.holds.is_set, what="the release is on its way")
+        call.send(signal.SIGSTOP)
+        wait_until(lambda: status_field(call.pid, "State").startswith("T"), what="klock is frozen")
+        proxy.go_on.set()
+        wait_until(lambda: states(klock, "a") == ["done"], what="the release has arrived")
+        call.send(signal.SIGKILL)
+        wait_until(lambda: klock.run("list", "--names").out == "", what="all locks are released")
+    assert klock.run("log", "n:*").out == ""
 
 
 @pytest.mark.deep

@@ -312,6 +312,8 @@ std::string_view ScriptSession::if_gone() const {
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
+  // The guard of a dead call cannot tell a lost item from one that the call has released, or has never got.
+  const bool is_inherited = claim_.in_series && !tried_;
   const scripts::Renew arguments{.token = token_,
                                  .ttl = ttl,
                                  .fence = fence_,
@@ -320,7 +322,7 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_
                                  .details = details_,
                                  .joiner = has_joined() ? claim_.token.value : std::string_view(),
                                  .state = entry_state(claim_),
-                                 .whose = whose(),
+                                 .whose = is_inherited ? Whose::other : whose(),
                                  .result = result_name(result_of(claim_, command_started_, false)),
                                  .revoked = revoked_,
                                  .end_to_shorten = end_to_shorten,

@@ -355,6 +355,8 @@ void Guard::forward(int signal) {
 }
 
 void Guard::on_klock_gone() {
+  // An item's command that has ended before we have looked has still earned its mark.
+  if (options_.on_success && command_ != 0) supervise_command();
   socket_.reset();
   if (shared_.duty == GuardDuty::idle) _exit(0);
   if (command_ == 0) leave();

@@ -8,7 +8,7 @@ import pytest
 from support import each, every_kind, shells
 from support.each import GATED, STUBBORN, await_output, idle_guards, only_command, states
 from support.every_kind import on
-from support.proc import alive, children, status_field, wait_until
+from support.proc import alive, children, is_frozen, status_field, wait_until
 from support.runner import SHORT_LEASE, let_go
 from support.servers import PausingProxy
 
@@ -65,7 +65,7 @@ def test_if_klock_dies_before_it_hears_of_a_release_no_loss_is_logged(request, k
         call = each.start(klock, "a", "true", env={"KLOCK_URL": server.url.replace(f":{server.port}", f":{proxy.port}")})
         wait_until(proxy.holds.is_set, what="the release is on its way")
         call.send(signal.SIGSTOP)
-        wait_until(lambda: status_field(call.pid, "State").startswith("T"), what="klock is frozen")
+        wait_until(lambda: is_frozen(call.pid), what="klock is frozen")
         proxy.go_on.set()
         wait_until(lambda: states(klock, "a") == ["done"], what="the release has arrived")
         call.send(signal.SIGKILL)

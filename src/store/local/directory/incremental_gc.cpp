@@ -19,22 +19,19 @@ constexpr std::size_t k_most_other_files = 256;
 // grows by 20 to 50 bytes with each entry, so a small directory grows by about a quarter between two such
 // calls.
 constexpr off_t k_bytes_per_call = 128;
-// Each call adds a file, so thorough calls must be frequent enough to keep up in a large directory too. At
-// this rate they remove as many files as are added once two files in five have expired.
-constexpr off_t k_longest_period = 2 * k_most_checked_files / 5;
 
 // A random sample, in random order, of all our files or else of the first. The files that are still needed
 // gather at the start of the directory, so checking in its order would soon find nothing else.
-std::vector<std::string> sample_of_files(DIR* entries, bool (*is_ours)(std::string_view name), bool of_all) {
+std::vector<std::string> sample_of_files(DIR* entries, bool (*is_ours)(std::string_view name),
+                                         std::size_t most, bool of_all) {
   std::mt19937_64 random(random_below(UINT64_MAX));
   std::vector<std::string> sample;
-  for (std::size_t seen = 0, others = 0;
-       of_all || (seen < k_most_checked_files && others < k_most_other_files);) {
+  for (std::size_t seen = 0, others = 0; of_all || (seen < most && others < k_most_other_files);) {
     const dirent* const entry = readdir(entries);
     if (entry == nullptr) break;
     if (!is_ours(entry->d_name))
       ++others;
-    else if (++seen <= k_most_checked_files)
+    else if (++seen <= most)
       sample.emplace_back(entry->d_name);
     else if (const std::size_t place = random() % seen; place < sample.size())
       sample[place] = entry->d_name;
@@ -51,11 +48,14 @@ void collect_some_garbage(const std::string& directory, bool (*is_ours)(std::str
   const Directory entries = open_directory(directory);
   struct stat info {};
   if (!entries || fstat(dirfd(entries.get()), &info) != 0) return;
-  const off_t period = std::min(info.st_size / k_bytes_per_call + 1, k_longest_period);
+  const std::size_t most = in_series ? k_most_checked_in_series : k_most_checked_files;
+  // Each call adds a file, so thorough calls must be frequent enough to keep up in a large directory too. At
+  // this rate they remove as many files as are added once two files in five have expired.
+  const off_t period = std::min(info.st_size / k_bytes_per_call + 1, static_cast<off_t>(2 * most / 5));
   const bool is_thorough = random_below(static_cast<std::uint64_t>(period)) == 0;
   if (in_series && !is_thorough) return;
   int surplus = 0;  // of the needed files over the removed ones
-  for (const std::string& name : sample_of_files(entries.get(), is_ours, is_thorough)) {
+  for (const std::string& name : sample_of_files(entries.get(), is_ours, most, is_thorough)) {
     surplus += collect_garbage(name) ? -1 : 1;
     if (!is_thorough && surplus >= k_most_needed_files) return;
   }

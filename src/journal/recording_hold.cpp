@@ -133,7 +133,8 @@ void RecordingHold::record_renewal(const Renewal& renewal) {
 
 Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt interrupt) {
   if (extend == Extend::no) return inner_->confirm(deadline, interrupt);
-  record_start();
+  // An item may be taken ahead, and a dead call's guard logs no end for one that has not started.
+  if (!claim_.in_series) record_start();
   auto renewal = inner_->renew(deadline, interrupt);
   if (renewal) record_renewal(*renewal);
   return renewal;

@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 import signal
+import time
 
 import pytest
 from support import each, every_kind
@@ -70,6 +71,16 @@ def test_items_that_were_taken_ahead_do_not_start_after_the_end_of_a_call(anywhe
     anywhere.let("long")
     assert (call.wait(), call.out, held_items(anywhere)) == (143 if how == "signal" else 123, "long\n", [])
     assert states(anywhere, MANY) == ["done"] * 100 + ["pending"] * 101
+
+
+@three_kinds
+def test_items_that_were_taken_ahead_leave_no_trace_in_the_log_if_klock_is_killed(anywhere):
+    call = await_output(each.start(anywhere, MANY, "-c", ONE_IS_LONG), ["long"])
+    time.sleep(0.6)  # Their holds have been checked by then, and are not given back yet.
+    call.send(signal.SIGKILL)
+    wait_until(lambda: anywhere.run("list", "--names").out == "", what="all locks are released")
+    wait_until(lambda: "klock was killed" in anywhere.run("log", "n").out, what="the guard has logged the end")
+    assert {json.loads(line)["name"] for line in anywhere.run("log", "--json", "n:*").out.splitlines()} == {"n:long"}
 
 
 @on("local", "redis", "postgres", "cluster")

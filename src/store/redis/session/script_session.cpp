@@ -312,8 +312,8 @@ std::string_view ScriptSession::if_gone() const {
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
-  // The guard of a dead call cannot tell a lost item from one that the call has released, or has never got.
-  const bool is_inherited = claim_.in_series && !tried_;
+  // The guard of a dead call cannot tell a lost hold from one that the call has released, or has never got.
+  const bool is_inherited = claim_.is_pipelined && !tried_;
   const scripts::Renew arguments{.token = token_,
                                  .ttl = ttl,
                                  .fence = fence_,

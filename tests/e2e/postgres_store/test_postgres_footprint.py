@@ -4,6 +4,7 @@ import json
 import signal
 
 import pytest
+from support import each
 from support.proc import wait_until
 from support.runner import let_go
 
@@ -38,6 +39,13 @@ def test_the_statements_are_a_fixed_set(make_postgres, make_klock, track):
     # A holder may have cleaned up by chance, with one cursor for the records of jobs and one for abandoned locks.
     of_cleaning = [spellings("DECLARE.*octet_length"), spellings("DECLARE.*random")]
     assert max(of_cleaning) <= 1 and spellings("DECLARE") == 3 + sum(of_cleaning) and spellings("DO") <= 1
+
+
+def test_the_server_compiles_no_statement_of_a_batch_however_costly_it_looks(make_postgres, make_klock):
+    server = make_postgres({"shared_preload_libraries": "pg_stat_statements", "pg_stat_statements.track": "all", "jit_above_cost": "0"})
+    server.psql("CREATE EXTENSION pg_stat_statements")
+    assert each.run(make_klock(server.url), "ab", "true").status == 0
+    assert server.psql("SELECT sum(jit_functions) FROM pg_stat_statements WHERE query LIKE 'WITH stale%'") == "0"
 
 
 @pytest.mark.parametrize("channel", ["own", "common", "common without PL/pgSQL"])

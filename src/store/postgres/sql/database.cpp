@@ -22,6 +22,7 @@ constexpr Milliseconds k_timeout_margin(500);
 constexpr Milliseconds k_longest_timeout(3'600'000);
 // Where a request takes longer, planning is a small part of it.
 constexpr Duration k_near_server = Milliseconds(20);
+constexpr std::int64_t k_first_with_jit = 110'000;
 constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
 // Only a warning tells that a commit has missed the synchronous standby. A lazy statement may yet make itself
 // durable.
@@ -34,6 +35,9 @@ constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off; SET LOCAL client_
 constexpr char k_settings[] =
     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0; "
     "SET LOCAL row_security = off; SET LOCAL statement_timeout = 0";
+// After a vacuum that has found few entries in many pages, each lookup looks costly. The server would then
+// compile the statements of a batch, which takes twenty times as long as running them.
+constexpr char k_no_jit[] = "; SET LOCAL jit = off";
 constexpr char k_read_write[] = "SET TRANSACTION READ WRITE";
 
 // The timeout ends a statement that waits for a row after its client has gone.
@@ -152,7 +156,7 @@ Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, 
   // The mode of a transaction must be set before its first query.
   statements.insert(statements.begin() + (statements.front().sql == k_read_write ? 1 : 0), queries.begin(),
                     queries.end());
-  statements.insert(statements.begin(), {std::string(k_settings) + use_plans});
+  statements.insert(statements.begin(), {std::string(k_settings) + (has_jit_ ? k_no_jit : "") + use_plans});
   sent_ = BootClock::now();
   if (!connection_.is_open()) connected_at_ = sent_;
   KLOCK_TRY(results, connection_.run(statements, limits.deadline, limits.interrupt));
@@ -212,6 +216,7 @@ Result<std::vector<Rows>> Database::run_with_facts(const std::string& version, s
 }
 
 Status Database::check_server(const Row& facts) {
+  has_jit_ = number_at(facts, server_version) >= k_first_with_jit;
   can_prepare_ = can_prepare_ && number_at(facts, server_version) >= k_first_with_plan_cache_mode;
   if (number_at(facts, schema_version) > k_schema_version)
     return failure(ErrorKind::protocol,

@@ -97,6 +97,7 @@ class Database {
   bool is_listening_ = false;
   std::vector<std::string> prepared_;  // the SQL of the session's prepared statements
   bool can_prepare_ = true;
+  bool has_jit_ = false;  // known after the first read
   bool is_pooled_ = false;
   bool shares_read_only_sessions_ = false;  // a read has met such a session behind a pooler
   bool lacks_schema_ = false;               // as the last read has found

@@ -139,15 +139,13 @@ class ChangesStatement {
            next_version("locks.version") + " RETURNING lock";
   }
 
-  // `stale` has locked the entry. If somebody has renewed it meanwhile, the statement does not see the new
-  // row, and reports a conflict.
+  // `stale` has found and locked each entry, so no row is inserted. An UPDATE would need a join.
   std::string extend_entries() {
     if (extended_.empty()) return k_no_locks;
-    return "UPDATE klock.entries SET expires_us = greatest(expires_us, expires::bigint) FROM (SELECT "
-           "expires, " +
-           of_entry("ctid") + " AS place FROM" + extended_.table(values_) +
-           " WHERE lock NOT IN (SELECT lock FROM stale) OFFSET 0) AS due WHERE entries.ctid = due.place "
-           "RETURNING lock";
+    return "INSERT INTO klock.entries SELECT lock, id, '', 0, expires::bigint, '' FROM" +
+           extended_.table(values_) +
+           " WHERE lock NOT IN (SELECT lock FROM stale) ON CONFLICT (lock, id) DO UPDATE SET expires_us = "
+           "greatest(entries.expires_us, excluded.expires_us) RETURNING lock";
   }
 
   Values values_;

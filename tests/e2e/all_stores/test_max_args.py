@@ -48,6 +48,26 @@ def test_the_stop_of_one_item_stops_the_command(anywhere):
     assert call.wait() == 123 and states(anywhere, "ab") == ["pending"] * 2
 
 
+# All of them run for longer than a lease.
+THOUSANDS = [range(8000), "-n1000", "-P8", "--ttl", "6", "-c", 'sleep 8; : "$@"']
+
+
+@pytest.mark.heavy
+def test_thousands_of_items_keep_their_leases_on_redis(on_redis):
+    done = each.run(on_redis, *THOUSANDS)
+    assert (done.status, done.err) == (0, "")
+
+
+@pytest.mark.heavy
+def test_thousands_of_items_keep_their_leases_if_postgresql_takes_the_table_for_empty(make_postgres, make_klock):
+    server = make_postgres({"autovacuum": "off"})
+    klock = make_klock(server.url)
+    assert each.run(klock, range(2000), "-n1000", "true", name="earlier").status == 0
+    server.psql("VACUUM (TRUNCATE false) klock.entries")
+    done = each.run(klock, *THOUSANDS)
+    assert (done.status, done.err) == (0, "")
+
+
 def test_a_command_gets_fewer_items_if_the_kernel_would_refuse_them(on_local):
     pathlib.Path(on_local.directory, "list").write_text("".join(f"{number}{'x' * 4000}\n" for number in range(100)))
     done = shells.run(on_local, "ulimit -s 512; klock each -n100 n -c 'echo $#; : \"$@\"' <list")

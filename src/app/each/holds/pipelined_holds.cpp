@@ -5,6 +5,7 @@
 #include <sys/eventfd.h>
 
 #include <cerrno>
+#include <tuple>
 
 namespace klock {
 namespace {
@@ -225,31 +226,47 @@ void PipelinedHolds::perform_round(Instant now) {
   else
     pauses_.restart();
   if (!round.checks_all) return;
-  // Many holds, or a slow store, must leave time for the work.
-  const Duration pause = std::max(has_leases_ ? k_check_interval : k_file_check_interval, 3 * (end - now));
+  // A slow store must leave time for the work.
+  const Duration pause = std::max(check_interval(), 3 * (end - now));
   next_check_ = round.has_more_checks ? end : std::max(end + pause, rested);
   if (!has_leases_) show_descriptors();
 }
 
-// Renewals that are due soon come early, so that they share a round.
-void PipelinedHolds::announce(Round& round) {
+// The more holds there are, the less often each is checked, so that the checks leave time for the work.
+Duration PipelinedHolds::check_interval() const {
+  return (has_leases_ ? k_check_interval : k_file_check_interval) *
+         static_cast<int>(1 + entries_.size() / k_most_of_a_kind);
+}
+
+// Renewals that are due soon come early, so that they share a round. If a round cannot take all that is due,
+// the call's own hold comes first, then the renewals, and then the checks that have waited longest.
+void PipelinedHolds::announce_checks(Round& round) {
   const Instant now = round.begun;
-  round.checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
-  if (round.checks_all) next_renewal_ = k_never;
-  for (auto one = entries_.begin(); round.checks_all && one != entries_.end(); ++one) {
-    auto& [id, entry] = *one;
+  next_renewal_ = k_never;
+  std::vector<std::tuple<bool, bool, Instant, HoldId>> due;
+  for (auto& [id, entry] : entries_) {
     // After being suspended or frozen we must not assume that we still hold the lock.
     if (!entry.is_lost && now >= entry.lease.deadline) lose(id, entry, {tries_.why_expired(), {}, {}, true});
     if (entry.is_lost || entry.end) continue;
-    const bool renews =
-        entry.renew_at <= now + renewal_interval(ttl_) / 4 || (has_failed_ && id == k_hold_of_call);
+    const bool is_item = id != k_hold_of_call;
+    const bool renews = entry.renew_at <= now + renewal_interval(ttl_) / 4 || (has_failed_ && !is_item);
     if (!renews) next_renewal_ = std::min(next_renewal_, entry.renew_at);
-    if (!renews && now < entry.check_from) continue;
-    round.has_more_checks |= round.checks.size() == k_most_of_a_kind;
-    if (round.has_more_checks) continue;
-    round.checks.emplace_back(id, renews || !has_leases_ ? Hold::Extend::yes : Hold::Extend::no);
-    entry.hold->announce_check(round.checks.back().second);
+    if (renews || now >= entry.check_from)
+      due.emplace_back(is_item, !renews, renews ? entry.renew_at : entry.check_from, id);
   }
+  std::ranges::sort(due);
+  round.has_more_checks = due.size() > k_most_of_a_kind;
+  due.resize(std::min(due.size(), k_most_of_a_kind));
+  for (const auto& [is_item, only_confirms, since, id] : due) {
+    round.checks.emplace_back(id, only_confirms && has_leases_ ? Hold::Extend::no : Hold::Extend::yes);
+    entries_.at(id).hold->announce_check(round.checks.back().second);
+  }
+}
+
+void PipelinedHolds::announce(Round& round) {
+  const Instant now = round.begun;
+  round.checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
+  if (round.checks_all) announce_checks(round);
   for (; !releases_.empty() && round.releases.size() < k_most_of_a_kind; releases_.pop_front()) {
     Entry& entry = entries_.at(round.releases.emplace_back(releases_.front()));
     entry.is_lost |= now >= entry.lease.deadline;
@@ -286,7 +303,7 @@ void PipelinedHolds::check(Round& round, HoldId id, Hold::Extend extend) {
   if (is_call && renewed.reclaimed) tell(id, Reclaimed{});
   entry.is_settled |= entry.has_ended && !renewed.stop;
   // The next check of all holds is not for this one, if it comes early.
-  if (!is_call) entry.check_from = round.begun + (has_leases_ ? k_check_interval : k_file_check_interval);
+  if (!is_call) entry.check_from = round.begun + check_interval();
   if (renewed.stop && !entry.is_settled && !std::exchange(entry.is_asked, true))
     tell(id, StopAsked{*std::move(renewed.stop)});
 }
@@ -329,7 +346,7 @@ Result<std::vector<PipelinedHolds::Taken>> PipelinedHolds::finish_take(Round& ro
     Entry& entry = entries_[take_->claims[i].first] = {round.attempts[i]->take_hold()};
     if (lease != nullptr) entry.lease = *lease;
     note_lease(entry, lease != nullptr ? lease->deadline : round.begun + ttl_);
-    entry.check_from = round.begun + (has_leases_ ? k_check_interval : k_file_check_interval);
+    entry.check_from = round.begun + check_interval();
     next_renewal_ = std::min(next_renewal_, entry.renew_at);
     if (lease != nullptr) taken.back().descriptors = entry.hold->descriptors();
   }

@@ -37,9 +37,9 @@ struct HoldNews {
   std::variant<Confirmed, Trouble, Recovered, Reclaimed, Lost, StopAsked, HoldEnded, MarkerAdded> event;
 };
 
-// Nobody can wake so many holds over one connection, so each is checked for a stop request twice a second.
-// After an error, a request is repeated for as long as the store is away. A refusal counts as that while the
-// call's own hold is refused too, as a renewed password may come late.
+// Nobody can wake so many holds over one connection, so each is checked for a stop request twice a second, or
+// less often if there are thousands. After an error, a request is repeated for as long as the store is away.
+// A refusal counts as that while the call's own hold is refused too, as a renewed password may come late.
 //
 // Any thread may call these functions. Only take() and stop() block.
 class PipelinedHolds {
@@ -108,6 +108,8 @@ class PipelinedHolds {
   void note_lease(Entry& entry, Instant deadline) const;
   void lose(HoldId id, Entry& entry, Lost lost);
   void perform_round(Instant now);
+  Duration check_interval() const;
+  void announce_checks(Round& round);
   void announce(Round& round);
   void check(Round& round, HoldId id, Hold::Extend extend);
   void finish_release(Round& round, HoldId id);

@@ -138,7 +138,7 @@ void CallGuard::finish_items() {
   const bool has_leases = context.store->capabilities().leases;
   // The first renewal tells the true deadline.
   if (!holds.start(*hold, {.deadline = has_leases ? BootClock::now() + own.ttl / 2 : k_never})) return;
-  // These show `force-release --stale` that the holds are in use.
+  // These show `force-release --stale` that the holds are in use. The flush needs descriptors too.
   std::vector<Fd> labels;
   labels.push_back(label_hold(id_for_guard(own.token.id())));
   for (std::size_t i = 0; i < table_->size(); ++i) {
@@ -146,7 +146,7 @@ void CallGuard::finish_items() {
     if (row.state == HoldRow::State::free) continue;
     Claim claim = claims_.claim_of(batch_.items.at(row.position), {row.token.data()});
     claim.reclaim = false;
-    labels.push_back(label_hold(id_for_guard(claim.token.id())));
+    if (labels.size() < most_descriptors_ / 2) labels.push_back(label_hold(id_for_guard(claim.token.id())));
     if (has_leases) holds.attach(i + 1, std::move(claim));
   }
   store_marks(holds, false);

@@ -9,7 +9,7 @@ import pytest
 from support import each, every_kind, shells
 from support.every_kind import on
 from support.mounts import after_mounts, need_mount_namespace
-from support.proc import SLOW, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, wait_until
 from support.records import story
 from support.runner import SHORT_LEASE, SHORT_TTL
 
@@ -185,3 +185,17 @@ def test_with_max_failures_an_item_starts_only_when_the_one_before_has_its_mark(
     assert holds_for(lambda: call.out == "a\n", 0.5)
     odd.let("flushed")
     assert (call.wait(), call.out) == (0, "a\nb\n")
+
+
+@on("redis", "postgres")
+def test_a_killed_call_with_more_items_than_descriptors_flushes_and_marks_them(odd):
+    line = """seq 500 >list; ulimit -n 200; exec klock each -n500 n -c 'echo up; until test -e end; do sleep 0.02; done; : "$@"' <list"""
+    call = each.await_output(shells.start(odd, line), ["up"])
+    command = each.only_command(call)
+    call.send(signal.SIGSTOP)
+    odd.let("end")
+    wait_until(lambda: not alive(command.pid), what="the command has ended")
+    call.send(signal.SIGKILL)
+    await_flush(odd)
+    odd.let("flushed")
+    wait_until(lambda: set(each.states(odd, range(1, 501))) == {"done"}, what="all items have their marks")

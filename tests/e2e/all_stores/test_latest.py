@@ -309,13 +309,14 @@ def test_a_waiter_that_reads_its_answer_late_does_not_stop_its_successor(on_redi
         proxy.go_on.set()
         wait_until(lambda: on_redis.waiters("n") == 1, what="it waits")
         check_that_the_successor_stays(on_redis, client, holder, older)
+        assert older.wait() == 0  # It needs the proxy for its release.
 
 
 @pytest.mark.deep
 def test_a_waiter_whose_look_at_the_holder_is_delayed_does_not_stop_its_successor(on_redis, redis, client):
     holder = on_redis.hold("n")
     with PausingProxy(redis, b"PTTL", passing=1) as proxy:
-        start(on_redis, "--url", proxy.url, "--store-timeout", "1m", "--replace")
+        older = start(on_redis, "--url", proxy.url, "--store-timeout", "1m", "--replace")
         wait_until(proxy.holds.is_set, what="it looks for a holder to replace")
         holder.send(signal.SIGTERM)
         newer = on_redis.hold("n", "--replace", command=UNTIL_GO)
@@ -325,6 +326,7 @@ def test_a_waiter_whose_look_at_the_holder_is_delayed_does_not_stop_its_successo
         wait_until(lambda: client.exists("{klock:n}:newest"), what="the older has recorded itself")
         assert holds_for(lambda: newer.status is None, 1.5)
         finish(on_redis, newer)
+        assert older.wait() == 0
 
 
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):

@@ -250,7 +250,7 @@ def test_settings_that_are_meant_for_run_are_ignored(on_local, tmp_path):
     ("klock each --clear n echo", 64, "runs nothing"), ("klock each --clear n -c echo", 64, "runs nothing"),
     ("klock each --clear n in/a.csv", 64, "klock each --clear NAME <LIST")])
 def test_bad_input_is_refused_with_its_cause_before_anything_is_locked(on_local, line, status, cause):
-    done = shells.run(on_local, line)
+    done = shells.run(on_local, line, timeout=40)  # Under AddressSanitizer, reading 1 GiB takes twelve seconds of a processor.
     assert (done.status, done.out) == (status, "") and cause in done.err and on_local.run("log").out == ""
 
 

@@ -154,7 +154,7 @@ def test_on_a_terminal_as_in_a_script_a_line_gets_its_item_or_is_refused_and_nev
     assert shown(on_local, line.format("-q --once q")) == ["a"]
     assert shown(on_local, line.format("--once pipe") + " 2>&1 | cat") == ["a"]
     assert [text for text in shown(on_local, line.format("")) if " done" not in text] == ["a"]
-    for refused, cause in ("klock each n echo ::: a b", "no items after :::"), ("echo a | klock each -n 1 true", "-n takes no value"):
+    for refused, cause in ("klock each n echo ::: a b", "no items after :::"), ("klock each -n 1 true <<<a", "-n takes no value"):
         for redirection in "", " 2>&1 | cat":
             message, status = shown(on_local, f"set -o pipefail; {refused}{redirection}; echo $?")
             assert cause in message and status == "64"

@@ -238,7 +238,7 @@ class Dispatcher {
             messages_.wanted()};
     slots_.add_descriptors(fds_);
     poll_or_exit(fds_, poll_timeout(std::min({until, slots_.next_due(), held_.give_up_if_due()})));
-    if (fds_[signals].revents != 0) take_signals();
+    take_signals();  // poll(2) may have looked at them before it found a command's end
     if (fds_[suspension].revents != 0) suspend();
     if (fds_[guard].revents != 0 && run_.command->next_event().value_or(std::nullopt))
       stop(StopCause::guard_gone);

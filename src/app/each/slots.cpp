@@ -360,9 +360,7 @@ void Slots::forward(const signalfd_siginfo& signal, bool ends_call) {
   for (Slot& slot : slots_) {
     if (ends_call && slot.stage != Slot::Stage::free && !slot.has_started) give_back(slot);
     if (slot.stage != Slot::Stage::running) continue;
-    // A command that has ended undisturbed has earned its mark.
-    on_guard_event(slot);
-    if (slot.stage != Slot::Stage::running) continue;
+    // Even a command that has ended by now may have got the signal itself, as from the terminal.
     if (ends_call && slot.end.asked_to_end == 0) {
       slot.end.asked_to_end = static_cast<int>(signal.ssi_signo);
       for (const HeldItem* const item : slot.items) item->row->state = HoldRow::State::failed;

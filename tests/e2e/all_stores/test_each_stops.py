@@ -34,6 +34,17 @@ def test_an_ending_signal_reaches_the_items_which_get_no_mark_despite_status_0(a
     assert states(anywhere, "abc") == ["pending"] * 3 and is_idle(anywhere) and story(anywhere)[0] == "failed"
 
 
+def test_an_item_that_got_the_signal_itself_and_ended_before_klock_heard_of_it_gets_no_mark(on_local):
+    call = await_output(each.start(on_local, "a", "-c", GRACEFUL), "a")
+    command = each.only_command(call)
+    call.send(signal.SIGSTOP)
+    for pid in call.pid, command.pid:
+        os.kill(pid, signal.SIGTERM)
+    wait_until(lambda: not os.path.exists(f"/proc/{command.pid}"), what="the guard has seen the command's end")
+    call.send(signal.SIGCONT)
+    assert (call.wait(), call.out, states(on_local, "a")) == (143, "a\nTERM\n", ["pending"])
+
+
 def test_another_signal_reaches_the_item_and_the_batch_goes_on(on_local):
     call = await_output(each.start(on_local, "a.", "-c", GRACEFUL), "a")
     call.send(signal.SIGUSR2)

@@ -222,6 +222,7 @@ def test_clear_finds_the_mark_whatever_has_become_of_the_file(on_local, change, 
 @three_kinds
 def test_clear_takes_no_lock_and_a_running_item_still_gets_its_mark(anywhere):
     call = await_output(each.start(anywhere, ".a", "-c", GATED), ".a")
+    wait_until(lambda: states(anywhere, ".") == ["done"], what="the first item has its mark")
     pause(anywhere)
     log = anywhere.run("log").out
     assert each.run(anywhere, ".a", "--clear", "--dry-run").out == "done\t.\nrunning\ta\n"

@@ -13,7 +13,7 @@ if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES AND NOT CMAKE_CXX_FLAG
 endif()
 
 # Most of the time that a file takes goes into headers and templates which its neighbours need too.
-option(CMAKE_UNITY_BUILD "Compile the files of a room together" ON)
+option(CMAKE_UNITY_BUILD "Compile the files of a module together" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 
 option(KLOCK_DEV "Warnings are errors" OFF)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-# One static library per room; a room links only to rooms below it (tests/house/include_direction.py checks the includes).
-# The sub-folders of a room are part of its library.
+# One static library per module; a module links only to modules below it (tests/house/include_direction.py checks the includes).
+# The sub-folders of a module are part of its library.
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 klock_embed_scripts(${CMAKE_CURRENT_SOURCE_DIR}/store/redis/scripts ${generated}/store/redis/schema)
 klock_embed_completions(${PROJECT_SOURCE_DIR}/completions ${generated}/cli/completion_scripts.hpp)
@@ -14,12 +14,12 @@ set_source_files_properties(cli/app.cpp main.cpp PROPERTIES COMPILE_OPTIONS -fex
 
 klock_precompile(klock_headers)
 
-function(klock_room room)
-  string(REPLACE "/" "_" target klock_${room})
-  if(room STREQUAL store)  # its sub-folders are rooms of their own
+function(klock_module module)
+  string(REPLACE "/" "_" target klock_${module})
+  if(module STREQUAL store)  # its sub-folders are modules of their own
     file(GLOB sources CONFIGURE_DEPENDS store/*.cpp)
   else()
-    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cpp)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${module}/*.cpp)
   endif()
   add_library(${target} STATIC ${sources})
   target_include_directories(${target} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${generated})
@@ -27,26 +27,26 @@ function(klock_room room)
   target_precompile_headers(${target} REUSE_FROM klock_headers)
 endfunction()
 
-klock_room(util PkgConfig::libmd PkgConfig::libutf8proc Threads::Threads)
-klock_room(proc klock_util)
-klock_room(config klock_util)
-klock_room(net klock_config PkgConfig::openssl)
-klock_room(lease klock_util nlohmann_json::nlohmann_json)
-klock_room(jobs klock_lease)
-klock_room(holder klock_lease klock_proc)
-klock_room(output klock_jobs nlohmann_json::nlohmann_json)
-klock_room(supervise klock_proc)
-klock_room(flock klock_proc)
-klock_room(store/local klock_holder klock_jobs)
-klock_room(store/redis klock_jobs klock_net PkgConfig::hiredis)
-klock_room(store/redlock klock_store_redis)
-klock_room(store/rules klock_lease)
-klock_room(store/postgres klock_store_rules klock_jobs klock_net PkgConfig::libpq)
-klock_room(store klock_store_local klock_store_redis klock_store_redlock klock_store_postgres)
-klock_room(journal klock_lease)
-klock_room(app klock_store klock_flock klock_supervise klock_output klock_journal)
-klock_room(commands klock_app)
-klock_room(cli klock_commands)
+klock_module(util PkgConfig::libmd PkgConfig::libutf8proc Threads::Threads)
+klock_module(proc klock_util)
+klock_module(config klock_util)
+klock_module(net klock_config PkgConfig::openssl)
+klock_module(lease klock_util nlohmann_json::nlohmann_json)
+klock_module(jobs klock_lease)
+klock_module(holder klock_lease klock_proc)
+klock_module(output klock_jobs nlohmann_json::nlohmann_json)
+klock_module(supervise klock_proc)
+klock_module(flock klock_proc)
+klock_module(store/local klock_holder klock_jobs)
+klock_module(store/redis klock_jobs klock_net PkgConfig::hiredis)
+klock_module(store/redlock klock_store_redis)
+klock_module(store/rules klock_lease)
+klock_module(store/postgres klock_store_rules klock_jobs klock_net PkgConfig::libpq)
+klock_module(store klock_store_local klock_store_redis klock_store_redlock klock_store_postgres)
+klock_module(journal klock_lease)
+klock_module(app klock_store klock_flock klock_supervise klock_output klock_journal)
+klock_module(commands klock_app)
+klock_module(cli klock_commands)
 
 # klock uses only the headers of these two. Their targets may also ask for a compiled library.
 target_include_directories(klock_cli SYSTEM PRIVATE $<TARGET_PROPERTY:CLI11::CLI11,INTERFACE_INCLUDE_DIRECTORIES>)

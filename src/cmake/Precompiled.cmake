@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Parsing the libraries' headers takes a third of a room's time, so they are parsed once. clang-tidy gets no precompiled
+# Parsing the libraries' headers takes a third of a module's time, so they are parsed once. clang-tidy gets no precompiled
 # header, and so notices a missing #include.
 
 # klock_precompile(TARGET HEADER...): other targets with the same options can then REUSE_FROM TARGET.

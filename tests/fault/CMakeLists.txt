@@ -44,7 +44,7 @@ klock_fault_test(postgres_pools klock --store postgres --contenders pools --hold
 klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 30 --limit 400)
 
 # klock_fault_bug(NAME SOURCE STORE LAW [ARGUMENT...]): klock with bugs/NAME.patch in SOURCE, which breaks LAW. Only that file is compiled:
-# of what it defines the linker takes the first, which is here, and the rest from the rooms.
+# of what it defines the linker takes the first, which is here, and the rest from the modules.
 function(klock_fault_bug name source store law)
   set(patched ${CMAKE_CURRENT_BINARY_DIR}/${name}.cpp)
   set(original ${PROJECT_SOURCE_DIR}/src/${source})

@@ -7,10 +7,10 @@
 # compilers make a yes or a no of it.
 set_source_files_properties(${PROJECT_SOURCE_DIR}/src/config/config_file.cpp TARGET_DIRECTORY klock_config
                             PROPERTIES COMPILE_OPTIONS -fno-sanitize=unreachable)
-# No fuzz test links these rooms. They are compiled only for clang's warnings.
-foreach(room app cli commands flock journal store store_postgres store_redlock supervise)
-  target_compile_options(klock_${room} PRIVATE -O0 -fno-sanitize=all)
-  set_target_properties(klock_${room} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+# No fuzz test links these modules. They are compiled only for clang's warnings.
+foreach(module app cli commands flock journal store store_postgres store_redlock supervise)
+  target_compile_options(klock_${module} PRIVATE -O0 -fno-sanitize=all)
+  set_target_properties(klock_${module} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endforeach()
 file(GLOB sources CONFIGURE_DEPENDS *_fuzz.cpp)
 foreach(source IN LISTS sources)

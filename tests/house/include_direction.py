@@ -12,7 +12,7 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 MOST_FILES = 26  # of C++, in one folder
 
-# The rooms, each a library, and the other rooms that each may include.
+# The modules, each a library, and the other modules that each may include.
 BELOW = {
     "util": [],
     "proc": ["util"],
@@ -37,7 +37,7 @@ BELOW = {
     "": ["cli", "util"],
 }
 
-# The folders of a room from the bottom up; "." is the room's own. A folder may include those before it.
+# The folders of a module from the bottom up; "." is the module's own. A folder may include those before it.
 LAYERS = {
     "util": ["text", ".", "threads", "files"],
     "config": ["values", "url", "."],
@@ -49,11 +49,11 @@ LAYERS = {
     "app": ["settings", ".", "users", "stop", "wait", "items", "lookup", "marks", "nesting", "jobs", "reports", "locking", "keeper", "script", "run", "flock", "each/list", "each/holds", "each", "dry_run"],
 }
 
-# The room and the layer of each folder.
-PLACES = {posixpath.normpath(posixpath.join(room, name)): (room, layer)
-          for room in BELOW for layer, name in enumerate(LAYERS.get(room, ["."]))}
+# The module and the layer of each folder.
+PLACES = {posixpath.normpath(posixpath.join(module, name)): (module, layer)
+          for module in BELOW for layer, name in enumerate(LAYERS.get(module, ["."]))}
 
-# Library headers and the only rooms, folders or files that may include them.
+# Library headers and the only modules, folders or files that may include them.
 ONLY_IN = {
     r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
@@ -73,8 +73,8 @@ def folder_of(path):
 
 
 def may_include(folder, target):
-    (room, layer), (other_room, other_layer) = PLACES[folder], PLACES.get(target, (None, 0))
-    return other_layer <= layer if other_room == room else other_room in BELOW[room]
+    (module, layer), (other_module, other_layer) = PLACES[folder], PLACES.get(target, (None, 0))
+    return other_layer <= layer if other_module == module else other_module in BELOW[module]
 
 
 def crowded(paths):
@@ -87,7 +87,7 @@ def faults(path, text):
     folder = folder_of(path)
     if folder not in PLACES:
         return [f"{path}: unknown folder '{folder}'"]
-    room = PLACES[folder][0]
+    module = PLACES[folder][0]
     found = []
     for kind, header in re.findall(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', text, re.M):
         if kind == '"':
@@ -96,7 +96,7 @@ def faults(path, text):
                 found.append(f"{path}: {header}: '{folder}' may not include '{folder_of(header)}'")
             continue
         for pattern, places in ONLY_IN.items():
-            if re.match(pattern, header) and not {room, folder, path} & set(places):
+            if re.match(pattern, header) and not {module, folder, path} & set(places):
                 found.append(f"{path}: <{header}> belongs in {', '.join(places) or 'no file'}")
     return found
 

@@ -24,7 +24,7 @@ KLOCK_SETTING(Flavour, flavour,
   .uses = {{"run, list", Heading::output, k_at_the_end, "how it tastes [roughly] (default: {})"}})
 """
 
-# What `klock list` runs of the code that knows the members of Settings. The rest comes from the built rooms, where
+# What `klock list` runs of the code that knows the members of Settings. The rest comes from the built modules, where
 # Settings is a member short: so no other subcommand may be run.
 COMPILED = ("config/setting_table.cpp", "config/settings.cpp", "config/sources.cpp", "app/context.cpp",
             "commands/list.cpp")
@@ -40,7 +40,7 @@ def link_command():
 
 
 def build(scratch):
-    """Makes bin/klock. The copy of the table is found before the real one, and what is compiled here before the rooms."""
+    """Makes bin/klock. The copy of the table is found before the real one, and what is compiled here before the modules."""
     for directory in "config", "bin":
         (scratch / directory).mkdir()
     rows, end, rest = (SOURCE / "config/settings.def").read_text().partition("#undef")

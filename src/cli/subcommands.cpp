@@ -39,6 +39,8 @@ Exit status:
   64        wrong usage
   69        store unreachable
   70, 71    internal error, operating system error
+  73        the file of --output cannot be opened
+  74        the command of --once succeeded, but its mark is missing
   75        busy: not acquired in the time given (-E changes it)
   76        the holder has had the lock for longer than --overdue
   77, 78    store refused access, configuration wrong
@@ -69,6 +71,8 @@ Exit status:
   64, 65    wrong usage, bad list
   66        --changed: no listed file exists
   69        store unreachable
+  73        --output or --output-dir cannot be created
+  74        an item succeeded, but its mark is missing
   75        items are left: busy, paused, drained, changed or missing (-E
             changes it); --drain: a call has not ended within -w
   76        the holder has had the lock for longer than --overdue

@@ -64,13 +64,13 @@ constexpr Option k_options[] = {
      .uses = {{"each", Heading::items, 4, "start no further item once N have failed",
                "start no further item once this many have failed"}}},
     {.name = "clear",
-     .uses = {{"each", Heading::items, 6, "run nothing, and remove the items' marks, so that the next call does the items again"}}},
+     .uses = {{"each", Heading::items, 6, "run nothing, and remove the items' marks, so that the items are done again"}}},
     {.name = "drain",
-     .uses = {{"each", Heading::items, 7, "let the calls of this host finish their running items and start no others, and wait for their end",
-               "end the calls of this host after their running items"}}},
+     .uses = {{"each", Heading::items, 7, "let this host's invocations finish their running items and start no others, and wait for their end",
+               "end this host's invocations after their running items"}}},
     {.name = "host", .value = a_text("HOST", "host"),
-     .uses = {{"each", Heading::items, 8, "with --drain: the calls of HOST, as klock status names it",
-               "drain the calls of this host"}}},
+     .uses = {{"each", Heading::items, 8, "with --drain: the invocations on HOST, as klock status names it",
+               "drain the invocations on this host"}}},
 
     // The options of flock(1). Here -n, -w and -E are not settings, because a configuration file must not
     // change what a flock invocation means.
@@ -132,7 +132,7 @@ constexpr Option k_options[] = {
 
     {.name = "id", .value = a_text("ID", "id"),
      .uses = {{"force-release", Heading::removing, 1, "end only the hold with this id, which klock status shows"},
-              {"each", Heading::items, 9, "with --drain: only the call with this id, which klock status shows"}}},
+              {"each", Heading::items, 9, "with --drain: only the invocation with this id, which klock status shows"}}},
     {.name = "reason", .value = a_text("TEXT", "text"),
      .uses = {{"force-release", Heading::removing, 2, "the reason, shown to the holder"}}},
     {.name = "yes", .letter = 'y',

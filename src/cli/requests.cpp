@@ -55,7 +55,7 @@ Status add_drain(const ParsedWords& words, EachRequest& request) {
     return usage_error(std::string(choice.host == "" ? "--host" : "--id") +
                        " is empty; is a shell variable unset?");
   KLOCK_CHECK(refuse_together(words, "drain", "conflict-exit-code",
-                              "status 0 always means that the calls have ended"));
+                              "status 0 always means that the invocations have ended"));
   for (const char* other : {"dry-run", "clear"})
     KLOCK_CHECK(refuse_together(words, "drain", other, "it reads no list"));
   request.drain = choice;
@@ -346,7 +346,7 @@ Result<StatsRequest> stats_request(const ParsedWords& words) {
   KLOCK_CHECK(check_not_both(words, "expect", "prometheus"));
   KLOCK_TRY(expect, duration_of(words, "expect"));
   if (expect && pattern.empty() && !words.operands.empty())
-    return usage_error("the group is empty (an unset variable?); to check all groups, give none");
+    return usage_error("the group is empty (an unset variable?); to check all groups, leave it out");
   return StatsRequest{flags_of(words), std::move(pattern), is_given(words, "json"),
                       is_given(words, "prometheus"), expect};
 }

@@ -62,22 +62,22 @@ constexpr std::string_view k_each_notes =
 {}, or else as its last argument. {.} is the item without its extension, {/}
 without its directory, {/.} without both, and {//} is its directory. In the
 string of -c or of sh -c, klock quotes them; -c also has the item as "$1".
-An item that succeeds is marked as done. All calls with the same NAME and store
-share the work, and a later call does only what is left.
+An item that succeeds is marked as done. All invocations with the same NAME and
+store share the work, and a later invocation does only what is left.
 
 Exit status:
-  0         every item is done, by whichever host; --drain: the calls have ended
-  1         --clear has found no mark, or --drain no call
+  0         every item is done, by whichever host; --drain: all have ended
+  1         --clear has found no mark, or --drain no invocation
   64, 65    wrong usage, bad list
   66        --changed: no listed file exists
   69        store unreachable
   73        --output or --output-dir cannot be created
   74        an item succeeded, but its mark is missing
   75        items are left: busy, paused, drained, changed or missing (-E
-            changes it); --drain: a call has not ended within -w
+            changes it); --drain: an invocation has not ended within -w
   76        the holder has had the lock for longer than --overdue
   77, 78    store refused access, configuration wrong
-  79        the lease was lost, or force-release stopped the call
+  79        the lease was lost, or force-release stopped the batch
   123       an item has failed
   128+S     ended by signal S
 )";
@@ -142,7 +142,7 @@ Exit status:
 
 constexpr std::string_view k_status_notes =
     R"(Without NAME, shows every lock that is in use. For the NAME of a batch, also
-shows how far it is, the time to go, and its running and failed items.
+shows its progress, the time remaining, and its running and failed items.
 
 Exit status:
   0         at least one of the locks is held
@@ -234,8 +234,8 @@ covers all users, but a name means root's own job or that of --user.
 
 Exit status:
   0         done, also when there is nothing to show
-  1         with --check: a job was reported, or a PATTERN matches no job with
-            an expectation; with --forget: there is no such job
+  1         with --check: a job was reported, or a PATTERN matches no job that
+            has --expect; with --forget: there is no such job
   64        wrong usage
   69        store unreachable
   77, 78    store refused access, configuration wrong
@@ -273,7 +273,7 @@ Exit status:
 )";
 
 constexpr std::string_view k_force_notes =
-    R"(Shows who holds NAME, and asks you to confirm; without a terminal, give --yes.
+    R"(Shows who holds NAME, and asks you to confirm; without a terminal, use --yes.
 The holder, on any host, then stops its command and releases the lock, so the
 next job does not overlap. Without --id, every holder of NAME is stopped.
 

@@ -82,7 +82,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"m, message", "reason"},
     {"command, cmd, exec, shell", "tree", "use -c 'SHELL COMMAND', or put the command after the lock's name"},
     {"name, id, lock, lockfile, semaphorename, semaphore-name", "slots",
-     "give the lock's NAME without an option; --message adds a description"},
+     "pass the lock's NAME without an option; --message adds a description"},
     {"child-exit-code, preserve-status", "tree", "leave it out: klock passes on the command's exit status"},
     {"fg, foreground, pass-stdin", "tree",
      "leave it out: the command runs in the foreground and gets the standard input"},

@@ -155,7 +155,8 @@ class ShellAcquisition {
           tell("this shell or its caller holds every item already",
                release_command(name() + ":ITEM") + " releases one");
         else
-          tell("this shell or its caller holds it already", release_command(name()) + " releases it");
+          tell("this shell or its caller holds it already",
+               "klock run can join that hold, and " + release_command(name()) + " releases it");
         return {busy_status()};
       }
       if (without_token_.report(context(), request_.name, true, busy_status())) return {busy_status()};

@@ -86,7 +86,7 @@ class ForcedRelease {
     }
     if (holders_.empty() && !state.holders.empty())
       no("now held by somebody else, not by id " + *request_.id,
-         request_.id->size() == state.holders.front().id.size() ? "" : "give the whole id, and nothing else");
+         request_.id->size() == state.holders.front().id.size() ? "" : "pass the whole id, and nothing else");
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
     if (!holders_.empty()) tell_who_is_next(state);
     return {};
@@ -120,7 +120,7 @@ class ForcedRelease {
   const std::string& name_to_offer() const { return is_item_ ? lock_.name : request_.name; }
 
   void tell_of_item() const {
-    tell("another call may start the item again, unless it is paused",
+    tell("another invocation may start the item again, unless it is paused",
          "to pause the item, run '" + context_.command("pause", lock_arguments(lock_.name, {}, "--for 12h")) +
              "'");
   }

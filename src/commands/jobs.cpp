@@ -37,7 +37,7 @@ Result<std::optional<uid_t>> chosen_user(const Context& context, const JobsReque
   auto uid = uid_of(word);
   if (!uid) uid = to_number<uid_t>(word.starts_with("uid ") ? word.substr(4) : word);
   if (!uid)
-    return failure(ErrorKind::usage, "/etc/passwd has no user '" + word + "'", "give the user's number");
+    return failure(ErrorKind::usage, "/etc/passwd has no user '" + word + "'", "use the user's number");
   if (*uid != geteuid() && geteuid() != 0)
     return failure(ErrorKind::refused, "only root sees the jobs of another user", "repeat this as root");
   return uid;
@@ -170,7 +170,7 @@ std::string unchecked_patterns(const Context& context, const FoundJobs& found, c
     const auto others =
         !choice.user && is_single_name(pattern) ? job_of_others(context, pattern) : std::nullopt;
     text += (others ? about(pattern, *others, context.store->describe())
-                    : about(pattern, "no job has an expectation", context.store->describe(),
+                    : about(pattern, "no such job has --expect", context.store->describe(),
                             "check that the job is started, with --expect and with this store and prefix")) +
             "\n";
   }

@@ -103,7 +103,7 @@ Result<int> release_hold(const ScriptHold& held) {
       return held.refuse("the lock is not held with this token, but by " + advice.holder, advice.hint);
   return held.refuse(released.status == Released::gone ? "nothing is held with this token"
                                                        : "the lock is not held with this token",
-                     "for another hold, give its token with --token or --token-file");
+                     "for another hold, pass its token with --token or --token-file");
 }
 
 }  // namespace

@@ -59,7 +59,7 @@ struct StoreDoubt {
   std::string what, hint;
   Refusal refusal = Refusal::unless_stated;
 };
-inline constexpr char k_set_a_url[] = "set a URL, or for this host give --url local:";
+inline constexpr char k_set_a_url[] = "set a URL, or for this host use --url local:";
 
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"

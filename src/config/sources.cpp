@@ -116,7 +116,7 @@ std::optional<StoreDoubt> doubt_of_values(const RawValues& skipped, const RawVal
     // The prefix in a file belongs to the store of that file.
     if (is_set && ours->second.origin != Origin::system_file) break;
     return StoreDoubt{config_file_of(theirs->second) + " sets the " + name + ", but is not read, as " + cause,
-                      way_out + ", or give --" + name, is_set ? Refusal::never : Refusal::unless_stated};
+                      way_out + ", or pass --" + name, is_set ? Refusal::never : Refusal::unless_stated};
   }
   return std::nullopt;
 }

@@ -90,7 +90,7 @@ Result<std::string> resolve(const std::string& typed) {
     if (struct stat info{}; lstat(start.c_str(), &info) == 0) is_real = !S_ISLNK(info.st_mode);
   if (is_real) return path;
   return failure(ErrorKind::system, "cannot find the file's real path, which names its lock",
-                 "allow readlink(2), or give the real path");
+                 "allow readlink(2), or use the real path");
 }
 
 }  // namespace

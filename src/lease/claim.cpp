@@ -31,7 +31,7 @@ Unexpected<Error> asks_for_more(Mode held, Mode wanted) {
 Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
   return failure(ErrorKind::config,
                  "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(ours),
-                 "every user of a lock must give the same --slots");
+                 "every user of a lock must use the same --slots");
 }
 
 }  // namespace klock

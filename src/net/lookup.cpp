@@ -166,14 +166,14 @@ class Lookup {
       if (ready == Ready::interrupted) return interrupted_fault();
       if (ready == Ready::timeout)
         return fault(Cause::timeout, ErrorKind::unreachable, "looking up " + host_ + " took too long",
-                     "check the resolver, give an address, or raise --store-timeout");
+                     "check the resolver, use an address, or raise --store-timeout");
       if (auto addresses = parse(process_->text()); !addresses.empty()) return addresses;
       if (process_->denies_host()) break;
     }
     if (error == 0) return no_host();
     return fault(Cause::final, ErrorKind::system,
                  "cannot start a process to look up " + host_ + ": " + std::strerror(error),
-                 "give an address instead");
+                 "use an address instead");
   }
 
  private:

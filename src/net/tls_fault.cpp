@@ -73,12 +73,11 @@ struct AlertMeaning {
 };
 
 constexpr const char* k_not_ours = "the server does not accept our certificate";
-constexpr const char* k_own_hint =
-    "--tls-cert must be valid, and signed by an authority that the server trusts";
+constexpr const char* k_own_hint = "--tls-cert must be valid, and signed by a CA that the server trusts";
 
 constexpr AlertMeaning k_alerts[] = {
     {SSL_AD_CERTIFICATE_REQUIRED, ErrorKind::refused, "the server wants a certificate from us",
-     "give one with --tls-cert and --tls-key"},
+     "pass one with --tls-cert and --tls-key"},
     {SSL_AD_UNKNOWN_CA, ErrorKind::refused, k_not_ours, k_own_hint},
     {SSL_AD_BAD_CERTIFICATE, ErrorKind::refused, k_not_ours, k_own_hint},
     {SSL_AD_UNSUPPORTED_CERTIFICATE, ErrorKind::refused, k_not_ours, k_own_hint},
@@ -108,7 +107,7 @@ Error refusal_of(X509_STORE_CTX* checking, const std::string& wanted_name) {
   const X509* const certificate = X509_STORE_CTX_get_current_cert(checking);
   const std::string whose = X509_STORE_CTX_get_error_depth(checking) == 0 || certificate == nullptr
                                 ? "the server's certificate"
-                                : "the certificate of the server's authority";
+                                : "the certificate of the server's CA";
   switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
       return refused(whose + " has expired: it was valid until " + date_text(X509_get0_notAfter(certificate)),
@@ -134,8 +133,8 @@ Error refusal_of(X509_STORE_CTX* checking, const std::string& wanted_name) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
       return refused(
-          "the server's certificate is signed by no authority that we trust",
-          "give the authority's certificate file with --tls-ca; for a public one, install ca-certificates");
+          "the server's certificate is not signed by a trusted CA",
+          "pass the CA's certificate file with --tls-ca; for a public CA, install ca-certificates");
     default:
       return refused(whose + " is not accepted: " + X509_verify_cert_error_string(code),
                      "give the server another one");
@@ -159,7 +158,7 @@ Fault fault_of_tls() {
 
 Fault no_tls_fault() {
   return {Cause::tls, Error{ErrorKind::protocol, "the server does not speak TLS on this port",
-                            "give its TLS port, or use redis:// for an unencrypted connection"}};
+                            "use its TLS port, or use redis:// for an unencrypted connection"}};
 }
 
 }  // namespace klock

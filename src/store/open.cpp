@@ -19,7 +19,7 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
 
 Result<std::string> setup_sql(const StoreUrl& url) {
   if (const auto* postgres = std::get_if<PostgresUrl>(&url)) return postgres_setup_sql(*postgres);
-  return failure(ErrorKind::usage, "--sql applies only to PostgreSQL", "give the URL that the jobs will use");
+  return failure(ErrorKind::usage, "--sql applies only to PostgreSQL", "pass the URL that the jobs will use");
 }
 
 std::optional<Finding> exclusion_gap(const StoreUrl& url) {

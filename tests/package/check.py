@@ -151,7 +151,7 @@ def check_removal(root, before):
 def check_tls_by_name(root, bundle):
     with tls_server() as (url, authority):
         root.file("/etc/hosts").write_text(f"127.0.0.1 {HOST}\n")
-        assert "no authority" in root.run("klock", "run", "--url", url, "job", "true", status=77)
+        assert "trusted CA" in root.run("klock", "run", "--url", url, "job", "true", status=77)
         root.file(bundle).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(authority, root.file(bundle))
         assert root.run("env", f"KLOCK_URL={url}", "sh", "-c", TRIAL) == RAN
@@ -162,7 +162,7 @@ def check_postgres(root, bundle):
     """After check_tls_by_name(). The second user has no entry in /etc/passwd and no home, as in many containers."""
     with tls_postgres() as (url, authority):
         login = ("env", "-u", "HOME", f"KLOCK_URL={url}", "PGPASSWORD=secret")
-        assert "no authority" in root.run(*login, "klock", "run", "job", "true", status=77)
+        assert "trusted CA" in root.run(*login, "klock", "run", "job", "true", status=77)
         root.file(bundle).write_bytes(pathlib.Path("/etc/ssl/certs/ca-certificates.crt").read_bytes() + authority.read_bytes())
         assert root.run(*login, "sh", "-c", TRIAL.replace("env -i", "env -i PGPASSWORD=secret")) == RAN
         assert root.run(*login, "klock", "run", "job", "--", "id", "-u", uid=54321) == "54321\n"

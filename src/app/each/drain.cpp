@@ -71,7 +71,7 @@ class Drain {
   }
 
   int tell_of_no_match(const std::vector<Holder>& calls) const {
-    std::string what = "no call";
+    std::string what = "no invocation";
     if (choice_.id) what += " with the id " + terminal_safe(*choice_.id);
     what += " is under way";
     if (choice_.host || !choice_.id) what += " on " + terminal_safe(choice_.host.value_or(self_.host));
@@ -80,7 +80,7 @@ class Drain {
     if (hosts.empty())
       tell(what + ", nor on any other host", {});
     else
-      tell(what + ", but there are calls on " + join(std::vector(hosts.begin(), hosts.end()), ", "),
+      tell(what + ", but there are invocations on " + join(std::vector(hosts.begin(), hosts.end()), ", "),
            "'" + context_.command("status", lock_arguments(batch_.as_typed())) +
                "' shows them, for --host or --id");
     return k_exit_no;
@@ -90,9 +90,9 @@ class Drain {
     for (const Holder& call : calls)
       if (context_of(call) == nullptr)
         return failure(ErrorKind::refused,
-                       "nothing was drained: a request cannot reach the call of another user, " +
+                       "nothing was drained: a request cannot reach the invocation of another user, " +
                            describe_process(call.who),
-                       "drain that call as its user, and choose each user's call with --id");
+                       "drain it as that user, and choose each user's invocation with --id");
     for (const Holder& call : calls) KLOCK_CHECK(ask_one(call));
     return {};
   }
@@ -127,9 +127,9 @@ class Drain {
       if (call.is_over) {
         if (const auto doubt = watch.doubt_about(call)) tell(doubt->what, doubt->hint);
       } else {
-        tell((waited ? "not ended yet: the call of " : "cannot see the end of the call of ") +
+        tell((waited ? "not ended yet: the invocation of " : "cannot see the end of the invocation of ") +
                  describe_process(call.holder.who),
-             "the request stands; to wait for the call, repeat this command");
+             "the request stands; to keep waiting, repeat this command");
       }
     }
     KLOCK_CHECK(waited);

@@ -51,8 +51,8 @@ FailureText describe_unfit_file(const FileState& file) {
 FailureText describe_other_file() {
   return {
       "another file of this name was done before",
-      "to do each new version, give --changed; to do this file, --clear its mark; if only the name counts, "
-      "give --once done"};
+      "to do each new version, use --changed; to do this file, --clear its mark; if only the name counts, "
+      "use --once done"};
 }
 
 }  // namespace klock

@@ -29,7 +29,7 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
   if (!rewritten.empty()) {
     causes.push_back(quoted_item(rewritten.front()) + " has changed during its command" +
                      like(rewritten.size()));
-    hint = "such a file gets no mark, so the next call runs its command again";
+    hint = "such a file gets no mark, so the next invocation runs its command again";
   }
   if (first_changed) {
     const auto& [item, end] = *first_changed;
@@ -39,7 +39,7 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
   if (drained_by) {
     const std::string reason = escape_text(drained_by->message, 500);
     causes.push_back("drained by " + describe_process(*drained_by) + (reason.empty() ? "" : ": " + reason));
-    hint = "leave them to other calls, or start klock each again";
+    hint = "leave them to other invocations, or start klock each again";
   }
   if (pause) {
     causes.push_back(describe_pause(*pause));
@@ -51,7 +51,7 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
   }
   if (has_most_failures) {
     causes.push_back("--max-failures " + std::to_string(*batch.request.max_failures) + " is reached");
-    hint = "mend what has failed, and start klock each again";
+    hint = "fix what has failed, and start klock each again";
   }
   context.tell(batch.request.name,
                std::to_string(left) + (left == 1 ? " item is left: " : " items are left: ") +

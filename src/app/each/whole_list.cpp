@@ -113,7 +113,7 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
                                      (items == 1 ? " item\n" : " items\n")));
   if (cleared > 0 || items == 0) return k_exit_ok;
   context.tell(batch.request.name, "no item has a mark to clear",
-               "give the items and --once as in the line that did the work");
+               "pass the items and --once as in the line that did the work");
   return k_exit_no;
 }
 

@@ -113,7 +113,7 @@ Status ItemLine::check_habits(const EachRequest& request) const {
     return failure(ErrorKind::usage, what, hint);
   };
   if (std::ranges::count(request.command, ":::") + std::ranges::count(request.command, "::::") > 0)
-    return refuse("klock takes no items after ::: or ::::", "give them on standard input, one in each line");
+    return refuse("klock takes no items after ::: or ::::", "pass them on standard input, one per line");
   if (!request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty() &&
       words_[0].placeholders[0].at == 0)
     return refuse(

@@ -440,7 +440,7 @@ std::optional<Warning> warn_of_surviving_steps(const std::vector<ProcessFacts>& 
 Status check_lease_lasts(const Lease& lease) {
   if (BootClock::now() < lease.deadline) return {};
   return failure(ErrorKind::system, "the lease ended before the keeper could start",
-                 "is the host overloaded? Give a longer --ttl");
+                 "is the host overloaded? Use a longer --ttl");
 }
 
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {

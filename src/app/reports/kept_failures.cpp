@@ -49,7 +49,7 @@ Status keep_failures(const Context& context, const LockName& batch, const BatchR
     KLOCK_TRY(is_replaced, store.replace_report(name, before, after, BootClock::now() + time, interrupt));
     if (is_replaced) return {};
   }
-  return failure(ErrorKind::not_ready, "other calls keep changing the report");
+  return failure(ErrorKind::not_ready, "other invocations keep changing the report");
 }
 
 }  // namespace klock

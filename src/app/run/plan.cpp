@@ -34,7 +34,7 @@ Status check_latest(const RunRequest& request, const Context& context) {
                  option + " does not go with " +
                      (is_flag ? wait.source() : "the wait of 0 in " + wait.where) +
                      ": the newest run must wait, or it would be lost",
-                 "to limit the wait, give -w a time above 0");
+                 "to limit the wait, use -w with a time above 0");
 }
 
 // Returns one claim for each distinct lock, beginning with the claim for NAME.

@@ -87,7 +87,7 @@ std::string missing_program_hint(const std::string& word, Caller caller) {
   if (word.starts_with('-'))
     return word == "--" ? "leave this -- out" : "options of klock go before the -- and the lock's name";
   const char* const path = std::getenv("PATH");
-  if (path == nullptr) return "PATH is not set: give the full path";
+  if (path == nullptr) return "PATH is not set: use the full path";
   for (const std::string& directory : split_at(path, ':'))
     if (S_ISREG(file_mode_of(directory + "/" + word))) return permission_hint(directory + "/" + word);
   return std::string("it is not in PATH=") + path;  // cron's PATH is shorter than people expect

@@ -57,7 +57,7 @@ std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& 
             (ours == &settings.prefix ? ", so the default prefix would apply"
                                       : ", so the store would be this host"),
         std::string("put the ") + name + " into /etc/klock/klock.toml, or " +
-            (dropped.empty() ? "give --" + std::string(name) : "use sudo --preserve-env=" + dropped),
+            (dropped.empty() ? "pass --" + std::string(name) : "use sudo --preserve-env=" + dropped),
         settings.url_text.given() ? Refusal::never : Refusal::unless_stated};
   }
   return std::nullopt;

@@ -161,7 +161,7 @@ OrMistake<void> add_hosts(std::string_view list, Parameters& parameters) {
 // `may_quote` is false if `name` could be a piece of a password.
 UrlMistake unknown_parameter(const std::string& name, bool may_quote) {
   if (has_item(k_unsupported_parameters, name))
-    return {"klock does not support the parameter '" + name + "'", "give klock a URL without it"};
+    return {"klock does not support the parameter '" + name + "'", "remove it from klock's URL"};
   if (!may_quote) return {"a parameter is unknown", "in a password write & as %26, / as %2F and ? as %3F"};
   std::vector<std::string_view> names;
   for (const KnownParameter& known : k_parameters) names.push_back(known.name);
@@ -170,7 +170,7 @@ UrlMistake unknown_parameter(const std::string& name, bool may_quote) {
   if (has_item("database, db", name)) nearest = "dbname";
   if (has_item("unix_sock, socket", name)) nearest = "host";
   return {"unknown parameter '" + name.substr(0, 40) + "'",
-          nearest.empty() ? "give klock a URL without it" : "did you mean " + nearest + "?"};
+          nearest.empty() ? "remove it from klock's URL" : "did you mean " + nearest + "?"};
 }
 
 // Returns "true" or "false" for any usual spelling of these, and other text unchanged.
@@ -325,7 +325,7 @@ OrMistake<void> take_tls_parameters(Parameters& parameters, PostgresUrl& url) {
   if (url.tls.ca != "system") return {};
   if (url.ssl_mode.value_or(SslMode::verify_full) != SslMode::verify_full)
     return mistake("sslrootcert=system needs sslmode=verify-full",
-                   "anybody can get a certificate from a public authority, so the name must be checked");
+                   "anybody can get a certificate from a public CA, so the name must be checked");
   url.ssl_mode = SslMode::verify_full;
   url.tls.ca.clear();
   url.trusts_system = true;

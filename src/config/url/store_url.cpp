@@ -159,13 +159,13 @@ Parsed parse_socket(std::string_view rest) {
 // nullopt. A host before the login would be read as part of the user name.
 std::optional<Wrong> misplaced_login(std::string_view rest) {
   if (std::count(rest.begin(), rest.end(), '@') > 1)
-    return Wrong{"several '@'", "give one login, before all hosts; in a password write @ as %40"};
+    return Wrong{"several '@'", "use one login, before all hosts; in a password write @ as %40"};
   const std::size_t separator = rest.substr(0, rest.rfind('@')).find_first_of(",/");
   if (rest.find('@') == std::string_view::npos || separator == std::string_view::npos ||
       rest[separator] != ',')
     return std::nullopt;
   return Wrong{"the login is not in front of the first host",
-               "give one login, before all hosts; in a password write , as %2C"};
+               "use one login, before all hosts; in a password write , as %2C"};
 }
 
 constexpr char k_only_database[] = "after the hosts only /DB, a number, is allowed";

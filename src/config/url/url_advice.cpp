@@ -52,7 +52,7 @@ std::string query_advice(const std::string& scheme, std::string_view query) {
   if (has_part(names, "pass"))
     return "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml";
   if (has_part(query, "ssl_cert_reqs") && scheme.starts_with("rediss"))
-    return "leave them out; klock always verifies the server, and --tls-ca names a private authority";
+    return "leave them out; klock always verifies the server, and --tls-ca names a private CA";
   if (has_part(names, "ssl") || has_part(names, "tls")) return "for TLS use rediss://HOST and --tls-ca";
   return has_part(names, "timeout") ? "use --store-timeout" : "leave them out";
 }

@@ -85,7 +85,7 @@ std::vector<std::string> failure_lines(const BatchStatus& batch, std::size_t mos
   }
   if (const std::string others = std::to_string(batch.failed - shown); batch.failed > shown)
     lines.push_back(shown > 0 ? "and " + others + " more failed"
-                              : others + " failed, but the report had no room for their names");
+                              : others + " failed, but the report had no space for their names");
   if (!batch.dismissal.empty())
     lines.push_back(
         terminal_safe("a failure stays until its item is done; to dismiss them: " + batch.dismissal));

@@ -175,7 +175,7 @@ std::string job_alerts(const std::vector<JobStatus>& jobs, bool with_failed, con
   for (const JobStatus& job : jobs) {
     if (job.state == JobState::damaged) {
       text += about(name_with_user(job.name, job.user), "its record is damaged", store,
-                    "the job's next run mends it") +
+                    "the job's next run fixes it") +
               "\n";
       continue;
     }

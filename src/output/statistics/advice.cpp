@@ -40,7 +40,7 @@ std::string on_lease(const GroupStatistics& group) {
   // times as long as the longest outage.
   if (outage * 3 > ttl)
     return "the store was unreachable for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
-           " lease: --ttl " + as_option(outage * 3) + " would leave room";
+           " lease: --ttl " + as_option(outage * 3) + " would leave a margin";
   if (lost > 0 && ttl < 10'000)
     return std::to_string(lost) + " leases were lost or expired: a lease of " + as_measured(ttl) +
            " leaves little time for a restart of the store; --ttl 15s survives longer outages";

@@ -86,7 +86,7 @@ def test_without_a_call_the_status_is_1_even_if_the_name_is_held_exclusively(any
     assert drain(anywhere).status == 1
     anywhere.hold("n")
     done = drain(anywhere)
-    assert done.status == 1 and f"no call is under way on {socket.gethostname()}" in done.err
+    assert done.status == 1 and f"no invocation is under way on {socket.gethostname()}" in done.err
 
 
 def test_a_call_that_starts_during_the_wait_is_neither_drained_nor_waited_for(on_redis, client):

@@ -45,7 +45,7 @@ def test_on_a_terminal_a_call_ends_with_its_counts(anywhere):
 def test_a_call_that_has_not_read_its_marks_gives_no_counts(on_local, local_directory):
     assert each.run(on_local, "a", "true").status == 0
     (local_directory / "klock:n:b%0Adone.once").mkdir()
-    assert ["cannot read the marker" in line for line in shown(on_local, "echo b | klock each n true")] == [True]
+    assert ["cannot read the mark" in line for line in shown(on_local, "echo b | klock each n true")] == [True]
     pause(on_local)
     assert ["paused" in line for line in shown(on_local, "echo a | klock each n true")] == [True]
 

@@ -14,7 +14,7 @@ from support.runner import let_go
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
 HANGS = ["-c", "echo up; exec sleep 1000"]
-AGAIN = "another call may start the item again, unless it is paused"
+AGAIN = "another invocation may start the item again, unless it is paused"
 
 
 def lock_of(klock, item):

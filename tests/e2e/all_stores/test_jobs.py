@@ -103,7 +103,7 @@ def test_the_check_with_failed_and_the_metric_report_each_failed_job(anywhere):
         ["failed", "failed"], ["late", "late"], ["running", "failed"], ["unexpected", "failed"]]
     assert re.search("^running: .*started again", told, re.M) and told.endswith(": disk full\n")
     assert re.fullmatch("late: .*\n", check()) and check("--failed", "mended", "paused") == ""
-    assert check("--failed", "unexpected").startswith("unexpected: no job has an expectation")
+    assert check("--failed", "unexpected").startswith("unexpected: no such job has --expect")
     metrics = re.findall(r'^klock_job_failed\{.*name="(.*)"\} (.)$', anywhere.run("jobs", "--prometheus").out, re.M)
     assert dict(metrics) == {"mended": "0", **dict.fromkeys(["failed", "late", "paused", "running", "unexpected"], "1")}
 

@@ -39,7 +39,7 @@ def test_no_work_starts_on_a_full_disk(make_klock):
     klock = make_klock("local:" + (full := "/mnt"))
     klock.through = after_mounts(f"mount -t tmpfs -o size=64k none {full} && ! cat /dev/zero >{full}/filler 2>/dev/null")
     done = klock.run("run", *ONCE, "n", "echo", "ran")
-    assert (done.status, done.out) == (71, "") and "cannot write a marker" in done.err
+    assert (done.status, done.out) == (71, "") and "cannot write a mark into" in done.err
 
 
 def test_no_work_starts_without_a_home(host):

@@ -52,7 +52,7 @@ def test_shown_is_what_counts(on_local, config):
     file = config('wait = "7m"\nconflict-exit-code = 0\ntree = false\nrecord-command = "name"\nmax-hold = "1h"\n')
     assert shown(on_local, file, "run", "n", "true").items() >= {("wait", "7m"), ("tree", "off"), ("record-command", "name")}
     waits = shown(on_local, file, "wait", "n")
-    assert (waits["wait"], waits["conflict-exit-code"]) == ("for ever", "75") and "max-hold" not in waits
+    assert (waits["wait"], waits["conflict-exit-code"]) == ("forever", "75") and "max-hold" not in waits
     assert shown(on_local, file, "force-release", "-y", "n")["wait"] == "30s"
     assert shown(on_local, file, "acquire", "--for", "1h", "n")["conflict-exit-code"] == "75"
     assert shown(on_local, file, "list").keys() == {"url", "prefix", "store-timeout"}

@@ -79,8 +79,8 @@ def test_a_login_that_would_be_weaker_than_pgsslmode_is_refused(says, server, tm
     pathlib.Path(tmp_path, ".pgpass").write_text("*:*:*:*:pw\n")
     pathlib.Path(tmp_path, ".pgpass").chmod(0o600)
     password = {source: "pw" if source == "PGPASSWORD" else str(tmp_path)}
-    for user, mode, cause in [("plain", "require", "pg_hba.conf"), ("app", "verify-full", "no authority that we trust"),
-                              ("app:pw", "verify-full", "no authority that we trust")]:
+    for user, mode, cause in [("plain", "require", "pg_hba.conf"), ("app", "verify-full", "not signed by a trusted CA"),
+                              ("app:pw", "verify-full", "not signed by a trusted CA")]:
         assert says(server.url_of(user), **password) == FINE
         status, message = says(server.url_of(user), PGSSLMODE=mode, **password)
         assert (status, message.count("\n")) == (77, 1) and cause in message

@@ -117,15 +117,15 @@ def test_sslmode_means_what_it_means_in_libpq(klock, server, authority, stranger
     logins = server.log().count("connection authenticated")
     assert "is not for 127.0.0.1, but for localhost" in refusal(klock, url("127.0.0.1", sslmode="verify-full", sslrootcert=authority.ca))
     for mode in "require", "verify-ca", "verify-full":
-        assert "no authority that we trust" in refusal(klock, url(sslmode=mode, sslrootcert=stranger.ca))
-    assert "no authority that we trust" in refusal(klock, url(sslmode="verify-full"))
+        assert "not signed by a trusted CA" in refusal(klock, url(sslmode=mode, sslrootcert=stranger.ca))
+    assert "not signed by a trusted CA" in refusal(klock, url(sslmode="verify-full"))
     assert server.log().count("connection authenticated") == logins > 0
-    assert "needs the certificate of an authority" in refusal(klock, url(sslmode="verify-ca"), status=78)
+    assert "needs the certificate of a CA" in refusal(klock, url(sslmode="verify-ca"), status=78)
     default = pathlib.Path(klock.env["HOME"]) / ".postgresql/root.crt"
     default.parent.mkdir()
     default.write_bytes(authority.ca.read_bytes())
     assert says(klock, url(sslmode="verify-full")) == FINE
-    assert "no authority that we trust" in refusal(klock, url(sslrootcert="system"))
+    assert "not signed by a trusted CA" in refusal(klock, url(sslrootcert="system"))
 
 
 def test_the_tls_options_verify_the_server(klock, server, authority, stranger, tmp_path):
@@ -141,7 +141,7 @@ def test_the_tls_options_verify_the_server(klock, server, authority, stranger, t
     assert says(klock, by_address, "--tls-ca", authority.ca, "--tls-server-name", "localhost") == FINE
     assert "is not for 127.0.0.1" in refusal(klock, by_address, KLOCK_TLS_CA=str(authority.ca))
     for other in stranger.ca, PUBLIC_AUTHORITIES:
-        assert "no authority that we trust" in refusal(klock, by_name, "--tls-ca", other)
+        assert "not signed by a trusted CA" in refusal(klock, by_name, "--tls-ca", other)
     assert "cannot read it" in refusal(klock, by_name, "--tls-ca", tmp_path / "missing", status=78)
     assert "is for a URL with TLS" in refusal(klock, by_name + "?sslmode=prefer", "--tls-ca", authority.ca, status=64)
 

@@ -61,4 +61,4 @@ def test_other_places_do_not_count(system_with):
 def test_a_choice_takes_their_place(system_with, tmp_path, variable):
     other = Authority(tmp_path / "other")
     done = system_with(BUNDLES[1]).run("run", "n", "true", env={variable: str(other.ca)})
-    assert done.status == 77 and "no authority that we trust" in done.err
+    assert done.status == 77 and "not signed by a trusted CA" in done.err

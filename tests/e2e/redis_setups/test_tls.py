@@ -155,8 +155,8 @@ def test_a_keeper_goes_on_with_the_connection(make_klock, make_redis, authority)
 
 
 def test_an_authority_that_is_not_trusted(make_klock, server, stranger):
-    refused(make_klock(server.tls_url), "signed by no authority that we trust", "--tls-ca")
-    refused(with_tls(make_klock(server.tls_url), stranger), "signed by no authority that we trust")
+    refused(make_klock(server.tls_url), "not signed by a trusted CA", "--tls-ca")
+    refused(with_tls(make_klock(server.tls_url), stranger), "not signed by a trusted CA")
 
 
 def test_a_directory_of_authorities(make_klock, server, authority, tmp_path):
@@ -164,7 +164,7 @@ def test_a_directory_of_authorities(make_klock, server, authority, tmp_path):
     folder.mkdir()
     klock = with_tls(make_klock(server.tls_url), authority)
     klock.env["KLOCK_TLS_CA"] = str(folder)
-    refused(klock, "signed by no authority that we trust")
+    refused(klock, "not signed by a trusted CA")
     shutil.copy(authority.ca, folder / "own.pem")
     subprocess.run(["openssl", "rehash", folder], check=True)
     assert klock.run("run", "n", "--", "true").status == 0

@@ -110,7 +110,7 @@ def test_a_renamed_command_and_a_missing_right(make_klock, make_redis):
 
 
 @pytest.mark.parametrize("options, login, wanted", [
-    (["--requirepass", "right"], "", "give a user and password"),
+    (["--requirepass", "right"], "", "set a user and password"),
     (["--requirepass", "right"], ":geheim@", "check the user and the password"),
     ([], ":geheim@", "remove the password"),
     (without("AUTH"), ":geheim@", "rename-command"),

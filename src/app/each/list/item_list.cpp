@@ -13,14 +13,14 @@
 namespace klock {
 namespace {
 
-constexpr char k_split_hint[] = "split it, and call klock each for every part";
+constexpr char k_split_hint[] = "split it, and run klock each for every part";
 constexpr std::size_t k_bytes_per_read = std::size_t{64} << 10;
 constexpr Duration k_slow_list = std::chrono::seconds(5);
 
 Status check_lines(std::string_view text) {
   if (text.find('\0') != text.npos)
     return failure(ErrorKind::bad_input, "the list contains a NUL byte",
-                   "give -0 for the output of find -print0, or convert UTF-16 to UTF-8");
+                   "use -0 for the output of find -print0, or convert UTF-16 to UTF-8");
   if (text.find('\n') == text.npos && text.find_first_not_of('\r', text.find('\r')) != text.npos)
     return failure(ErrorKind::bad_input, "the list has carriage returns, but no line feed",
                    R"(convert it with tr '\r' '\n')");

@@ -117,7 +117,7 @@ Finding judge_space(const struct statvfs& system, bool root) {
   std::string what = std::to_string(bytes >> 20) + " MiB";
   if (counts_files) what += " and " + std::to_string(files) + " files";
   what += " free";
-  const char* remedy = "make room there";
+  const char* remedy = "free some space there";
   if (counts_files && files == 0) return {Severity::danger, "space", what + ": no lock can be taken", remedy};
   if (bytes == 0)
     return {Severity::danger, "space", what + ": --for, --no-keeper and --min-hold do not work", remedy};

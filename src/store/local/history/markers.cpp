@@ -58,7 +58,7 @@ Result<std::optional<Entry>> read_entry(const std::string& path, MarkerDetail de
   struct stat info {};
   const bool is_open = fd && (trusts_anybody || fstat(fd.get(), &info) == 0);
   const ssize_t got = is_open ? read(fd.get(), text.data(), text.size()) : -1;
-  if (got < 0) return path_failure("cannot read the marker", path, errno);
+  if (got < 0) return path_failure("cannot read the mark", path, errno);
   const bool trusted = trusts_anybody || is_trusted(info);
   const std::string_view json(text.data(), static_cast<std::size_t>(got));
   const auto until_ms = leading_number<std::int64_t>(quick_member(json, "until_ms"));
@@ -215,13 +215,13 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
   std::string temporary = temporary_path();
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
-  if (!file) return path_failure("cannot write the marker", paths.front(), errno);
+  if (!file) return path_failure("cannot write the mark", paths.front(), errno);
   int error = fill_marker(file, entry_text(lock_key, once, who, note, wall_ms()), access,
                           in_lock_directory_ ? once.keep : Duration(), in_series);
   if (error == 0) error = move_marker(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
-    return path_failure("cannot write the marker", paths.front(), error);
+    return path_failure("cannot write the mark", paths.front(), error);
   }
   if (!in_series) flush_directory();
   return {};
@@ -238,7 +238,7 @@ Status Markers::extend_at(const std::string& path, Duration keep) const {
   const Fd file(open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!file)
     return errno == ENOENT || errno == EACCES ? Status()
-                                              : path_failure("cannot extend the marker", path, errno);
+                                              : path_failure("cannot extend the mark", path, errno);
   KLOCK_TRY(entry, read_entry(path, MarkerDetail::full, in_lock_directory_));
   if (!entry || !entry->is_json || !entry->counts_at(wall_ms()) || entry->marker->is_fixed) return {};
   const Marker& old = *entry->marker;
@@ -246,7 +246,7 @@ Status Markers::extend_at(const std::string& path, Duration keep) const {
   const NoFileLimitSignal quiet;
   const auto size = static_cast<ssize_t>(text.size());
   if (write(file.get(), text.data(), text.size()) != size || ftruncate(file.get(), size) != 0)
-    return path_failure("cannot extend the marker", path, errno);
+    return path_failure("cannot extend the mark", path, errno);
   if (in_lock_directory_) date_file(file.get(), date_after(keep));
   return {};
 }
@@ -278,7 +278,7 @@ Status Markers::try_writing() const {
   if (file) unlink(temporary.c_str());
   const NoFileLimitSignal quiet;
   if (!file || write(file.get(), "\n", 1) != 1)
-    return path_failure("cannot write a marker into", directory_, errno);
+    return path_failure("cannot write a mark into", directory_, errno);
   return {};
 }
 
@@ -302,7 +302,7 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
     KLOCK_TRY(found, find_at(path, once_key));
     if (!found) continue;
     if (unlink(path.c_str()) != 0 && errno != ENOENT)
-      return path_failure("cannot remove the marker", path, errno);
+      return path_failure("cannot remove the mark", path, errno);
     any = true;
   }
   return any;

@@ -110,7 +110,7 @@ std::optional<Finding> StateFile::examine_room() const {
   return Finding{Severity::warning, subject_,
                  "the file system of " + directory_ +
                      " is nearly or wholly full: results of jobs, the log and marks can be lost",
-                 "make room there"};
+                 "free some space there"};
 }
 
 bool lock_state_file(const Fd& file, int kind) {

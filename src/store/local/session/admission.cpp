@@ -88,7 +88,7 @@ Status Admission::write_record(LockFile& file, const std::optional<HoldRecord>& 
   if (local_->claim.detached) reserve(record, end);
   auto written = write_hold(file, record, state_.index);
   if (!written && local_->claim.detached) {
-    written.error().hint = "a hold without a process needs room there; 'klock run' does not";
+    written.error().hint = "a hold without a process needs disk space there; 'klock run' does not";
     return written;
   }
   state_.lease = Lease{now, end, record.fence};
@@ -139,7 +139,7 @@ Result<Step> Admission::exclude_other_users() {
         Error{ErrorKind::refused,
               "other users are not excluded, as " + local_->directory->cross_user() +
                   (code == EROFS ? " is read-only here" : " is not writable for this user"),
-              code == EROFS ? k_make_writable : FixedHint{"", "doctor", " tells how to mend that"}};
+              code == EROFS ? k_make_writable : FixedHint{"", "doctor", " tells how to fix that"}};
   if (!local_->claim.detached) return Step::held;
   auto reserved = state_.cross_user->reserve(state_.record.id, state_.lease->deadline, false);
   if (reserved) return Step::held;

@@ -22,8 +22,8 @@ Finding fine(std::string what) {
 
 Verdict judge_role(const Row& row) {
   if (row[0] == "t")
-    return Finding{Severity::danger, "", "a standby, which gives no locks",
-                   "give the primary's address, or all hosts with commas between them"};
+    return Finding{Severity::danger, "", "a standby, which grants no locks",
+                   "use the primary's address, or all hosts with commas between them"};
   if (row[1] == "t")
     return Finding{Severity::danger, "", "transactions are read-only, so no lock can be taken",
                    "turn default_transaction_read_only off for this user and database"};
@@ -206,7 +206,7 @@ Verdict judge_subscription(const Row& row) {
   return Finding{Severity::danger, "",
                  "klock's tables are copies from a publisher: a lock here excludes nobody there, and stops "
                  "the replication",
-                 "give the publisher's address, or keep the locks in another database"};
+                 "use the publisher's address, or keep the locks in another database"};
 }
 
 Verdict judge_publication(const Row& row) {
@@ -316,13 +316,13 @@ Finding judge_encryption(const PostgresUrl& url, const LoginFacts& login) {
   if (login.encrypted && binding != url.for_libpq.end() && binding->second == "require")
     return ok("TLS, and the server has proved that it knows the password");
   if (login.encrypted && url.ssl_mode == SslMode::verify_ca)
-    return ok("TLS, and the server's authority is verified, but not its name");
+    return ok("TLS, and the server's CA is verified, but not its name");
   if (login.stays_on_host) return ok("not needed: the connection stays on this host");
   const std::string state = login.encrypted ? "TLS, but the server is not verified" : "no TLS";
   return {Severity::warning, "encryption",
           state + ": whoever can pose as the server " +
-              (login.used_password ? "can ask for the password, and " : "") + "can give false locks",
-          "use sslmode=verify-full, with --tls-ca for a private authority"};
+              (login.used_password ? "can ask for the password, and " : "") + "can grant false locks",
+          "use sslmode=verify-full, with --tls-ca for a private CA"};
 }
 
 Finding judge_pooler(bool is_pooled) {

@@ -332,11 +332,11 @@ Result<Rows> Database::write(const Statement& statement, Commit commit, Limits l
   if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
   // A former primary may wait for the standby that has replaced it.
   forget_host();
-  return Unexpected(Error{ErrorKind::not_ready,
-                          "the server has answered, but has not confirmed a write in time",
-                          FixedHint{"is the network down, its synchronous standby away, or its disk slow? ",
-                                    "doctor", " may tell"},
-                          rows.error().was_in_progress});
+  return Unexpected(
+      Error{ErrorKind::not_ready, "the server has answered, but has not confirmed a write in time",
+            FixedHint{"is the network down, its synchronous standby unreachable, or its disk slow? ",
+                      "doctor", " may tell"},
+            rows.error().was_in_progress});
 }
 
 Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {

@@ -29,7 +29,7 @@ constexpr const char* k_check_login =
 constexpr const char* k_no_database = "the server has no such database";
 constexpr const char* k_check_database = "check the name after the last '/' of the URL";
 constexpr const char* k_read_only = "the server is a standby, or read-only";
-constexpr const char* k_give_primary = "give the primary's address, or all hosts with commas between them";
+constexpr const char* k_give_primary = "use the primary's address, or all hosts with commas between them";
 constexpr const char* k_incomplete = "klock's tables are incomplete";
 constexpr const char* k_is_restoring =
     "is a backup being restored? If not, drop the schema klock while no job runs";
@@ -50,11 +50,11 @@ constexpr Meaning k_server_errors[] = {
     {"28000", "pg_hba.conf", ErrorKind::refused, "the server's pg_hba.conf does not let us in",
      "add a line for this host, user and database there; a hostssl line needs TLS", true},
     {"28000", "certificate", ErrorKind::refused, "the server wants another certificate from us",
-     "give one for this user with --tls-cert and --tls-key", true},
+     "pass one for this user with --tls-cert and --tls-key", true},
     {"28", "", ErrorKind::refused, "the server did not accept the login", "check the user in the URL", true},
     {"3D000", "", ErrorKind::refused, k_no_database, k_check_database},
     {"42501", "", ErrorKind::refused, "the server forbids it",
-     FixedHint{"", "doctor", " shows which rights are missing"}, true},
+     FixedHint{"", "doctor", " shows which permissions are missing"}, true},
     // pg_restore drops klock's tables, creates them again, and adds their keys last.
     {"42P01", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"42P10", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
@@ -66,7 +66,7 @@ constexpr Meaning k_server_errors[] = {
     {"42P03", "", ErrorKind::not_ready, "an earlier request has left its cursor in the session", k_later},
     {"53300", "", ErrorKind::not_ready, "the server has too many connections",
      "raise max_connections or the role's limit there, or use a pooler"},
-    {"53100", "", ErrorKind::not_ready, "the server's disk is full", "make room there"},
+    {"53100", "", ErrorKind::not_ready, "the server's disk is full", "free some space there"},
     {"53", "", ErrorKind::not_ready, "the server is short of resources", k_see_log, true},
     {"57P03", "shutting down", ErrorKind::not_ready, "the server is shutting down", k_later},
     {"57P03", "", ErrorKind::not_ready, "the server is starting up, or accepts no connections now", k_later},
@@ -89,7 +89,7 @@ constexpr Meaning k_server_errors[] = {
     {"08P01", "wrong password type", ErrorKind::refused, k_not_admitted, k_see_log, true},
     {"08P01", "SSL required", ErrorKind::refused, k_wants_tls, k_use_tls},
     {"08P01", "startup parameter", ErrorKind::config, "the pooler refuses a parameter of the URL",
-     "give klock a URL without it", true},
+     "remove it from klock's URL", true},
     {"08P01", "no more connections", ErrorKind::not_ready, "the pooler has too many connections",
      "raise max_client_conn there"},
     {"08P01", "cannot connect to server", ErrorKind::unreachable, k_no_backend, k_is_running},
@@ -125,7 +125,7 @@ constexpr Meaning k_server_errors[] = {
 };
 
 constexpr const char* k_own_certificate =
-    "--tls-cert must be valid, and signed by an authority that the server trusts";
+    "--tls-cert must be valid, and signed by a CA that the server trusts";
 constexpr const char* k_no_kerberos = "the server wants a kind of login that klock does not have";
 constexpr const char* k_use_scram = "let pg_hba.conf ask this user for a password or a certificate";
 
@@ -150,7 +150,7 @@ constexpr Meaning k_libpq_errors[] = {
     {"", "alert protocol version", ErrorKind::protocol,
      "the server and klock have no version of TLS in common", "allow 1.2 or 1.3 there"},
     {"", "alert certificate required", ErrorKind::refused, "the server wants a certificate from us",
-     "give one with --tls-cert and --tls-key"},
+     "pass one with --tls-cert and --tls-key"},
     {"", "alert handshake failure", ErrorKind::refused, "the server ended the TLS handshake",
      "does it want a certificate (--tls-cert and --tls-key), or other ciphers?"},
     {"", " alert ", ErrorKind::refused, "the server does not accept our certificate", k_own_certificate,
@@ -235,14 +235,14 @@ Error meaning_of_report(std::string_view report, bool had_contact) {
 
 Error missing_password() {
   return {ErrorKind::refused, "the server wants a password",
-          "give it in KLOCK_URL, KLOCK_PASSWORD_FILE, password-file, PGPASSWORD or ~/.pgpass"};
+          "set it in KLOCK_URL, KLOCK_PASSWORD_FILE, password-file, PGPASSWORD or ~/.pgpass"};
 }
 
 Error not_postgres(std::string_view other) {
   return {ErrorKind::protocol,
           "the server does not speak the PostgreSQL protocol" +
               (other.empty() ? "" : " but " + std::string(other)),
-          other == "Redis" ? "use redis:// with it" : "give the host and port of PostgreSQL (usually 5432)"};
+          other == "Redis" ? "use redis:// with it" : "use the host and port of PostgreSQL (usually 5432)"};
 }
 
 }  // namespace klock::postgres

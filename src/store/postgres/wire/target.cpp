@@ -73,14 +73,14 @@ Status choose_tls_files(PostgresUrl& url) {
     tls.ca = existing_in_home(".postgresql/root.crt");
   if (url.ssl_mode == SslMode::require && !tls.ca.empty()) url.ssl_mode = SslMode::verify_ca;
   if (url.ssl_mode == SslMode::verify_ca && tls.ca.empty())
-    return failure(ErrorKind::config, "sslmode=verify-ca needs the certificate of an authority",
-                   "give its file with --tls-ca or sslrootcert; for a public one, use sslmode=verify-full");
+    return failure(ErrorKind::config, "sslmode=verify-ca needs the certificate of a CA",
+                   "pass its file with --tls-ca or sslrootcert; for a public CA, use sslmode=verify-full");
   if (tls.certificate.empty()) tls.certificate = existing_in_home(".postgresql/postgresql.crt");
   if (tls.certificate.empty()) return {};
   if (tls.key.empty()) tls.key = existing_in_home(".postgresql/postgresql.key");
   if (tls.key.empty())
     return failure(ErrorKind::config, "the certificate " + tls.certificate + " has no key",
-                   "give its file with sslkey; if it is the server's authority, name no second one");
+                   "pass its file with sslkey; if it is the server's CA, name no second one");
   make_absolute(tls.key);
   // libpq would take the part before the colon for an engine of OpenSSL's, and load it.
   if (tls.key.find(':') != std::string::npos)

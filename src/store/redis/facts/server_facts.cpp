@@ -159,7 +159,7 @@ Finding judge_eviction(const ServerFacts& facts) {
                      "are evicted too, and their work runs again";
   if (const Number evicted = facts.info_number("evicted_keys"); evicted && *evicted > 0)
     what +=
-        " (" + with_unit(*evicted, "key") + " evicted so far, so klock gives no lock without allow-eviction)";
+        " (" + with_unit(*evicted, "key") + " evicted so far, so klock takes no lock without allow-eviction)";
   return {Severity::danger, "eviction", what, remedy};
 }
 
@@ -191,7 +191,7 @@ Finding judge_role(const ServerFacts& facts) {
                      facts.info("master_port").value_or("?");
   if (facts.info("master_link_status") == "down") what += ", with the link to it down";
   return {Severity::danger, "role", what + ": locks can be taken only on the master",
-          "give the master's address (--url)"};
+          "use the master's address (--url)"};
 }
 
 // Returns the value of `name` in a line such as "ip=10.0.0.2,port=6379,state=online,offset=1,lag=0".

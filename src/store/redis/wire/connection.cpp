@@ -25,7 +25,7 @@ std::optional<Error> other_protocol(std::string_view start) {
   if (!start.starts_with(k_http) && !start.starts_with("<!") && !start.starts_with("<html"))
     return std::nullopt;
   return Error{ErrorKind::protocol, "the server does not speak the Redis protocol but HTTP",
-               "give the host and port of Redis (usually 6379)"};
+               "use the host and port of Redis (usually 6379)"};
 }
 
 bool is_login(Asked asked) {

@@ -16,7 +16,7 @@ struct Meaning {
 };
 
 constexpr const char* k_login_hint =
-    "give a user and password in the URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
+    "set a user and password in the URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
 constexpr const char* k_wrong_login_hint =
     "check the user and the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_needless_login_hint =
@@ -84,14 +84,13 @@ constexpr Meaning k_meanings[] = {
     {"CLUSTERDOWN", Cause::not_master, ErrorKind::not_ready, "the Cluster is down, or this part of it",
      "redis-cli --cluster check tells which servers are missing", false},
     {"OOM", Cause::final, ErrorKind::not_ready, "the server is out of memory",
-     "raise maxmemory or make room there", false},
+     "raise maxmemory or free some memory there", false},
     {"MISCONF", Cause::final, ErrorKind::not_ready, "the server cannot save its data and refuses to write",
      "look at its log and disk", false},
     {"READONLY", Cause::not_master, ErrorKind::not_ready, "the server is a read-only replica",
-     "give the master's address", false},
+     "use the master's address", false},
     {"WRITABLE replica", Cause::not_master, ErrorKind::not_ready,  // from scripts/common.lua
-     "the server is a replica, and its master would not know of the lock", "give the master's address",
-     false},
+     "the server is a replica, and its master would not know of the lock", "use the master's address", false},
     {"EVICTING", Cause::final, ErrorKind::evicting,  // from scripts/eviction.lua
      "the server has evicted keys, so a lock or a mark may be gone",
      "use a server with maxmemory-policy noeviction, or accept the risk with allow-eviction = true in "

@@ -16,7 +16,7 @@ std::optional<Error> why_stale(const Reply& answer, bool in_cluster) {
   };
   const bool is_replica = hello_field(answer, "role") == "replica" || says("\nrole:slave");
   if ((is_replica && !in_cluster) || answer.text.starts_with("READONLY"))
-    return stale("a replica", "give the master's address");
+    return stale("a replica", "use the master's address");
   // INFO has the line min_slaves_good_slaves only if min-replicas-to-write is set.
   if (says("\nmin_slaves_good_slaves:0") || answer.text.starts_with("NOREPLICAS"))
     return stale("a master that has lost its replicas",

@@ -16,7 +16,8 @@ bool is_wrapper(std::string_view name);
 // The message for a lock name that is probably the start of the command, such as "sudo".
 std::string no_name_given(const Syntax& syntax, const std::string& name);
 
-// Refuses the names that klock-syntax(7) lists under "A forgotten name", unless a `--` has ended the options.
+// Refuses sudo, su and doas as names, also with a directory in front; and sh, env, timeout and the like if
+// the next word is a number, an assignment or an option that klock lacks. A `--` after the name allows them.
 // Precondition: `words` has an operand. Errors: usage.
 Status check_name_is_given(const ParsedWords& words);
 

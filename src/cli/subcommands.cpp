@@ -211,7 +211,7 @@ constexpr std::string_view k_log_notes =
     R"(NAME may be a shell pattern such as 'backup:*'. The default is all.
 Prints a line for each event, oldest first: waiting, acquired, timed_out,
 gave_up, skipped, renewed_late, reclaimed, released, forced, lost, expired,
-degraded, reconnected, stop_requested, paused, resumed. 'man klock-events'
+degraded, reconnected, stop_requested, paused, resumed. 'man klock-log'
 explains them. The log has a size limit, so old events are dropped.
 TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
 '2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).

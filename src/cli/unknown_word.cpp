@@ -33,10 +33,10 @@ constexpr CommandHabit k_command_habits[] = {
     {"metrics, statistics", "use 'klock stats'"},
     {"extend, refresh, touch, keepalive", "use 'klock renew NAME'"},
     {"ping, test, health, diagnose", "'klock doctor' checks the store"},
-    {"config, configuration, settings, init", "settings go into klock.toml: see 'man klock'"},
+    {"config, configuration, settings, init", "settings go into klock.toml: see 'man klock-config'"},
     {"store, stores, url, redis", "see 'man klock-stores'"},
     {"cookbook, examples", "see 'man klock-cookbook'"},
-    {"protocol", "see 'man klock-protocol'"},
+    {"protocol", "see 'man klock-redis'"},
     {"version", "use 'klock --version'"}};
 
 // Advice for options that users know from other programs (flock, consul lock, etcdctl, GNU sem, timeout,

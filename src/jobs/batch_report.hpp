@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The report that a call of `klock each` stores about itself. This is a stored format, which "Reports of
-// batches" in klock-protocol(7) defines. All functions are pure.
+// batches" in src/INTERNALS.md defines. All functions are pure.
 #pragma once
 
 #include "lease/facets.hpp"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The facet of the default store that reaches beyond its own state directory: to the user's other ones, and
-// for root to those of all users. See klock-users(7).
+// for root to those of all users. See klock-stores(7).
 #pragma once
 
 #include "jobs/job_record.hpp"

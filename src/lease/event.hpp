@@ -91,7 +91,7 @@ struct Event {
   bool job_only = false;  // a store without Capabilities::logs_events only adds the event to the job's record
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
-  // Sets `unstopped`, and the reason that klock-events(7) promises for it.
+  // Sets `unstopped`, and the reason that klock-log(1) promises for it.
   void set_unstopped(const std::string& work);
   // Sets `unstopped` to its stored field. A stored event without the field tells it by its reason.
   void read_unstopped(const std::optional<std::string>& field);

@@ -48,6 +48,9 @@ LOCKS = (("flock", "flock", "flock"),
          ("Redis with TLS", "**klock, Redis with TLS**", "Redis with TLS"),
          ("PostgreSQL", "**klock, PostgreSQL**", "PostgreSQL"),
          ("etcdctl", "`etcdctl lock`", "etcdctl"))
+# The main README's column, and the row of the page's table "items".
+BATCHES = {"xargs": "xargs", "GNU parallel": "GNU parallel `--joblog`, started from dash", "this host": "**klock, local store**",
+           "Redis": "**klock, Redis**", "PostgreSQL": "**klock, PostgreSQL**"}
 STORES = {"local store": "local", "Redis": "Redis", "PostgreSQL": "PostgreSQL"}
 KLOCK_ON = {label: f"klock, {name}" for label, name in STORES.items()}
 
@@ -74,9 +77,10 @@ TABLES = {
     "distant-rates": Table("rates", "round trip", {"Redis": "Redis", "PostgreSQL": "PostgreSQL"}, {
         "2 ms": "true, 2 ms away",
         "20 ms": "true, 20 ms away"}),
-    "done": Table("rates-done", "store", {"a call, ms": "ms", "rate against make": "x make", "`--dry-run`, ms": "--dry-run, ms",
-                                          "`--clear`, ms": "--clear, ms"}, KLOCK_ON),
-    "calls": Table("calls-near", "store", {"1 call, s": "calls: 1", "4 calls, s": "calls: 4", "20 calls, s": "calls: 20"}, KLOCK_ON),
+    "done": Table("rates-done", "store", {"a later pass, ms": "ms", "rate against make": "x make",
+                                          "`--dry-run`, ms": "--dry-run, ms", "`--clear`, ms": "--clear, ms"}, KLOCK_ON),
+    "calls": Table("calls-near", "store", {"1 invocation, s": "calls: 1", "4 invocations, s": "calls: 4",
+                                           "20 invocations, s": "calls: 20"}, KLOCK_ON),
     "distance": Table("latency", "Redis", {"round trips before the command": "round trips before", "round trips after": "round trips after",
                                            "ms in all, 30 ms away": "ms at 30 ms"}, {
         "one server": "one server",
@@ -134,9 +138,12 @@ def headline(page: str) -> str:
         figures = dict(cells_on(page, name))
         return [f"{figures[label]} ms" for _, label, _ in LOCKS]
 
-    return markdown(("servers on loopback", *(column for column, _, _ in LOCKS)),
-                    [["lock, run `true`, release", *times("run")],
-                     ["from the end of one job to the start of the next", *times("hand-over")]])
+    rates = dict(cells_on(page, "items"))
+    locks = markdown(("servers on loopback", *(column for column, _, _ in LOCKS)),
+                     [["lock, run `true`, release", *times("run")],
+                      ["from the end of one job to the start of the next", *times("hand-over")]])
+    batches = markdown(("a batch of `true`", *BATCHES), [["items a second", *(rates[row] for row in BATCHES.values())]])
+    return f"{locks}\n\n{batches}"
 
 
 def put_into(path: pathlib.Path, printed: dict[str, str]) -> None:

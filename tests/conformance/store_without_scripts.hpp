@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Redis for a user who may not run scripts. Whatever klock-stores(7) refuses to that user is done by a second
+// Redis for a user who may not run scripts. Whatever klock-redis(7) refuses to that user is done by a second
 // user, who may. So the suites run unchanged, and holds of both kinds meet on one lock.
 #pragma once
 

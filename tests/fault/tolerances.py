@@ -115,7 +115,7 @@ def fence(journal, a, b):
 
 
 def may_sleep(journal, hold, when):
-    """klock-postgresql(7): a waiter without a connection keeps its place, but may be passed. Whether `hold` has had so many
+    """postgres_backend.hpp: a waiter without a connection keeps its place, but may be passed. Whether `hold` has had so many
     waiters ahead of it that it may still be asleep at `when`. A waiter for a pool is ahead whichever item it gets."""
     if not journal.awake_waiters:
         return False
@@ -133,7 +133,7 @@ def may_sleep(journal, hold, when):
 
 
 def overtaking(journal, a, b):
-    """Whether `b` may come before `a`, who was there first. klock-protocol(7): a frozen waiter is passed over when its grant
+    """Whether `b` may come before `a`, who was there first. src/INTERNALS.md: a frozen waiter is passed over when its grant
     ends, one without a connection at once (it may be reconnecting); the queue is the server's."""
     if is_starved(journal, a.start, a.begin, 100 * MSEC) or may_sleep(journal, a, b.begin):
         return True

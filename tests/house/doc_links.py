@@ -69,7 +69,8 @@ def main():
     if "--self-test" in sys.argv:
         self_test()
         return 0
-    files = [*surfaces.ROOT.glob("*.md"), *surfaces.ROOT.glob("tests/**/*.md"), *surfaces.page_files()]
+    files = [*surfaces.ROOT.glob("*.md"), *surfaces.ROOT.glob("src/*.md"), *surfaces.ROOT.glob("tests/**/*.md"),
+             *surfaces.page_files()]
     documents = {str(path.relative_to(surfaces.ROOT)): path.read_text() for path in files}
     pages = surfaces.man_pages()
     found = [fault for name in documents for fault in broken_links(name, documents, pages)]

@@ -99,9 +99,9 @@ def check_configuration(helps, man):
     names = {option[2:] for options in helps.values() for option in options if option.startswith("--")}
     names |= {"password-file", "sync"}  # the only keys that are not options
     known = {name for name in names if "unknown key" not in list_with(f"{name} = []").stderr}
-    section = surfaces.man_section(man, "CONFIGURATION")
+    section = surfaces.man_section(man, "KEYS")
     described = {key for _, keys in surfaces.table_rows(section) for key in re.findall(r"`([^`]+)`", keys)}
-    found = differences(known, "the keys that klock knows", described, "klock(1), CONFIGURATION")
+    found = differences(known, "the keys that klock knows", described, "klock-config(5), KEYS")
     lines, keys = sample_configuration((surfaces.ROOT / "packaging/klock.toml").read_text())
     found += inventions(keys, "packaging/klock.toml", known, "the keys that klock knows")
     for line in lines:
@@ -113,11 +113,11 @@ def check_configuration(helps, man):
 
 
 def compare_keys():
-    """The parts of a lock in Redis: those in the code, and those in klock-protocol(7)."""
+    """The parts of a lock in Redis: those in the code, and those in INTERNALS.md."""
     code = (surfaces.ROOT / "src/store/redis/schema/keys.cpp").read_text()
-    section = surfaces.man_section((surfaces.ROOT / "man/klock-protocol.7.md").read_text(), "The other keys", "###")
+    section = surfaces.man_section((surfaces.ROOT / "src/INTERNALS.md").read_text(), "The other keys", "###")
     described = {name.split(":")[0] for row in surfaces.table_rows(section) for name in re.findall(r"`([^`]+)`", row[0])}
-    return differences(set(re.findall(r'base \+ "(\w+)', code)), "keys.cpp", described, "klock-protocol(7)")
+    return differences(set(re.findall(r'base \+ "(\w+)', code)), "keys.cpp", described, "INTERNALS.md")
 
 
 def compare_all():
@@ -130,7 +130,7 @@ def compare_all():
         + compare_readme(helps, readme)
         + compare_statuses(pages["klock(1)"])
         + compare_subcommands(texts[None], pages)
-        + check_configuration(helps, pages["klock(1)"])
+        + check_configuration(helps, pages["klock-config(5)"])
         + compare_keys()
     )
 
@@ -143,6 +143,7 @@ def self_test():
     assert common == {"-x": False, **top}, common
     assert options_of(pages, "run")["--wait"] is True
     assert options_of(pages, "run")["-n"] is False
+    assert not options_of(pages, "once")
     assert set(options_of(pages, "check")) == {"--left", "--token", "--token-file"}
     assert surfaces.readme_options("`flock -a`, `--now`\n    klock run -E 0 x  # -b\n") == {"-E", "--now"}
     assert differences({"-a": True}, "l", {}, "r") == ["-a: in l, not in r"]

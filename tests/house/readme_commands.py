@@ -18,32 +18,17 @@ sys.path.insert(0, str(surfaces.ROOT / "tests/support"))
 from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
+from support.shapes import shape  # noqa: E402
 
 WIDEST_PROSE = 120
-VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
-           r" on \S+ (?=for|at)": " on HOST ",
-           r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",
-           r"(?<=\S) +": " ", r"\++": "+"}
 
 # Commands that take too long for this test: the file that runs each, and its words there.
 ELSEWHERE = {
     "packaging/quickstart": ("tests/package/packages.py", 'said_by("packaging/quickstart")'),
     "sudo cmake --install build/release": ("tests/package/packages.py", '"cmake", "--install", "build/release"'),
-    "cmake --install build/release --prefix ~/.local": ("tests/package/packages.py", '"build/release", "--prefix"'),
-    "DOCKER_BUILDKIT=1 docker build --target binary --output . .":
-        (".github/workflows/tests.yml", "DOCKER_BUILDKIT=1 docker build --target binary --output . .\n"),
-    "docker build --tag klock .": (".github/workflows/tests.yml", "docker build --tag klock .\n"),
-    "packaging/make-packages build/packages": ("tests/package/packages.py", 'said_by(TOP / "packaging/make-packages"'),
-    "cmake -B build && cmake --build build && sudo cmake --install build": ("tests/package/plain_build.py", '"cmake", "--install"'),
     "man klock": ("tests/package/packages.py", '"man", "klock"'),
     "tests/run": (".ci/run", "\ntests/run\n"),
 }
-
-
-def shape(output):
-    for pattern, word in VARYING.items():
-        output = re.sub(pattern, word, output)
-    return output
 
 
 def bare(line):
@@ -57,7 +42,7 @@ def commands(text):
     for block in re.findall(r"(?<=\n\n)(?:    .*\n)+|(?<=\n```sh\n)(?:[^`].*\n)+", text):
         lines += re.findall(r"^ *(\$ .*)" if block.lstrip().startswith("$") else r"^ *(?!\w+=\S*$|#)(\S.*)", block, re.M)
     lines += [span for span in re.findall(r"`([^`\n]+)`", text) if re.search(r"(?<![\w/])klock |^man |^packaging/|cmake ", span)]
-    return set(map(bare, lines)) - {"klock flock"}  # the name of a subcommand
+    return set(map(bare, lines)) - {"klock run", "klock each"}  # names of subcommands
 
 
 class Reader:
@@ -98,13 +83,9 @@ class Reader:
 
 
 def set_up(reader, text):
-    """The configuration, and the night before the examples."""
-    (configuration,) = re.findall(r"```toml\n(.*?)```", text, re.S)
-    (reader.directory / "klock.toml").write_text(configuration.replace("redis://redis.example.com", reader.url))
-    output, status = reader.run("klock doctor")
-    if status not in (0, 1):  # a server that has just started gets a warning
-        yield f"klock doctor: {output}"
-    yield from silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){0,5}(klock .*)$", text, re.M))
+    """A store without a server, and the night before the examples."""
+    (reader.directory / "klock.toml").write_text(f'url = "local:{reader.directory}/locks"\n')
+    yield from cron_lines(reader, text)
     reader.run('klock run --record-output --output backup.log backup -c '
                '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
 
@@ -129,9 +110,24 @@ def silent_lines(reader, lines):
             yield f"{line}: {end}"
 
 
+def cron_lines(reader, text):
+    return silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){0,5}(klock .*)$", text, re.M))
+
+
+def many_hosts(reader, text):
+    """Ends the batch of the examples, and moves to the server."""
+    reader.run("klock force-release import --yes")
+    (configuration,) = re.findall(r"```toml\n(.*?)```", text, re.S)
+    (reader.directory / "klock.toml").write_text(configuration.replace("redis://redis.example.com", reader.url))
+    output, status = reader.run("klock doctor")
+    if status not in (0, 1):  # a server that has just started gets a warning
+        yield f"klock doctor: {output}"
+    yield from cron_lines(reader, text)
+
+
 def other_tools(reader, text):
     yield from silent_lines(reader, re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M))
-    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 6, 1]:
+    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 4, 1]:
         yield f"the jobs ran {runs} times"
 
 
@@ -155,10 +151,10 @@ def faults(text):
         server = RedisServer(pathlib.Path(scratch))
         reader = Reader(pathlib.Path(scratch), server.url, database.url)
         try:
-            return [*found, *set_up(reader, text), *terminal(reader, text), *other_tools(reader, text),
-                    *in_sentences(reader, text), *left_out(reader, text)]
+            without_server, _, with_server = text.partition("## Many hosts")
+            return [*found, *set_up(reader, without_server), *terminal(reader, text), *many_hosts(reader, with_server),
+                    *other_tools(reader, text), *in_sentences(reader, text), *left_out(reader, text)]
         finally:
-            reader.run("klock force-release import --yes")
             for job in reader.jobs:
                 job.terminate()
                 job.wait(60)

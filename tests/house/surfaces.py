@@ -68,10 +68,13 @@ def man_section(source, heading, level="##"):
 
 
 def man_options(source, subcommand=None):
-    """Those under OPTIONS; of a page for several subcommands those under `### klock SUBCOMMAND` there."""
+    """Those under OPTIONS; of a page for several subcommands those under `### klock SUBCOMMAND` there. Without such headings,
+    they all belong to the subcommand in the page's title."""
     part = man_section(source, "OPTIONS")
     if re.search(r"^### klock ", part, re.M):
         part = man_section(part, f"klock {subcommand}", "###")
+    elif subcommand and not source.startswith(f"# klock-{subcommand}("):
+        part = ""
     options = {}
     for item in re.findall(r"^- (`-.*?[`*]):\s", part, re.M):
         options.update(parse_spec(re.sub(r"[`*]", "", item)))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 //
-// How a lock in Redis goes from hand to hand: klock-protocol(7), exclusive holds. check.py looks at all that can happen to
+// How a lock in Redis goes from hand to hand: src/INTERNALS.md, exclusive holds. check.py looks at all that can happen to
 // three processes that want one lock again and again, with FAULTS faults at any point, and proves
 //   exclusion          two commands never run at once (the assertion);
 //   no deadlock        there is no state in which somebody waits and nothing goes on (invalid end states);

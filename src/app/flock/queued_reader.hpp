@@ -15,6 +15,8 @@ namespace klock {
 
 inline constexpr Duration k_long_wait = std::chrono::seconds(10);
 
+// A reader passes at once if its script or pipeline has locked the file already, or if its script holds any
+// other lock of `klock flock`, for which the writer might be waiting.
 // For one thread at a time.
 class QueuedReader {
  public:

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The identity of the items of `klock each`, and the names of their locks and files. The names are a stored
-// format: if a name changed, its item would be done again. "The names of items" in klock-syntax(7) defines
+// format: if a name changed, its item would be done again. "Names of items" in src/INTERNALS.md defines
 // them. Each `item` is the text as it was listed, and may have any bytes. All functions are pure.
 #pragma once
 

@@ -39,7 +39,7 @@ Result<std::int64_t> arrival_number(const std::string& text) {
   const auto number = to_number<std::int64_t>(text.substr(0, k_number_width));
   if (number && text.starts_with('0') && text.find(' ') == k_number_width) return *number;
   return failure(ErrorKind::protocol, "the record of the newest request is damaged",
-                 "remove it; see --latest in klock-locking(7)");
+                 "remove it; see klock-troubleshooting(7)");
 }
 
 }  // namespace

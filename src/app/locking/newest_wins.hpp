@@ -20,6 +20,9 @@ namespace klock {
 // queue decides then: a run raises its number above that of a run that was there before it. A run that
 // was delayed on its way to the queue does not, or it would win against a run that started well after it.
 //
+// A run that has queued never starts without the store, whatever --if-unavailable says, because a newer run
+// may have come during the outage.
+//
 // A run that is nested in a hold of its lock is part of that hold's work, and takes no part in this. For the
 // main thread only.
 class NewestWins {

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: MIT
 // Finds out whether a busy lock is held by our own caller, so that we do not wait for ourselves, even if
 // KLOCK_HELD got lost. See "Waiting for oneself" in klock-nesting(7).
+//
+// A process waits for its caller after all if the caller can end without it: if the script started it before
+// `acquire`, if it is a daemon or in the background and has none of klock's variables (except under --tree),
+// or if it is `klock wait NAME &` in any shell but fish. A run with `&` can pass for one in the foreground in
+// an interactive shell, behind timeout(1), or if the caller was itself started with `&`.
 #pragma once
 
 #include "app/context.hpp"

@@ -7,7 +7,9 @@
 namespace klock {
 
 // Returns the process that will presumably evaluate our output. A script's hold ends with that process: see
-// "Which shell owns a hold" in klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is
+// "Which shell owns a hold" in klock-acquire(1). If the output goes to a file or a terminal, that is our
+// parent, not counting wrappers such as timeout(1) and sudo(8). If it goes to a pipe that the script has
+// inherited, as under cron, it is the script. Blocks like find_output_reader(). Errors: usage if there is
 // no such process, or it cannot be seen from here; else system.
 Result<ProcessHandle> calling_shell();
 

@@ -1,8 +1,17 @@
 // SPDX-License-Identifier: MIT
 // PostgreSQL as the backend of the rules.
 //
-// The backend also decides who keeps a connection; see "Connections" in klock-postgresql(7). Beyond that
-// page:
+// The backend also decides who keeps a connection, so that the application has enough of them however many
+// jobs run. The limit is the lowest of max_connections and the limits of the role and the database.
+// - Holders stay connected up to a third of the limit for one lock, and two thirds for all locks. The others
+//   log in for each renewal.
+// - The first eight waiters of each queue stay connected while klock uses at most a third of the limit. The
+//   others log in at least every 10 seconds, or a third as often on an overloaded server. Such a waiter keeps
+//   its place, but later ones may pass it. After 30 seconds of silence it is logged as gave_up, and can still
+//   return to its place.
+// - Observers stay connected while klock has at most eight connections, and then only the three oldest do,
+//   within that third. The others log in every 1 to 10 seconds.
+// - A call of `each` stays connected within that third, and otherwise logs in for each request.
 // - A joined run counts as a holder. If the role's klocks use more than a third of the connection limit, a
 //   holder of several locks keeps at most about a sixth of the limit.
 // - The observers are `wait`, `pause -w`, `watch`, `log -f`, a script that waits out a pause, and

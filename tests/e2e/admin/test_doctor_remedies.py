@@ -146,7 +146,7 @@ def test_a_server_without_a_configuration_file(make_klock, redis, client):
 
 
 def run_from_manual(name, port, **replacements):
-    script = re.search(rf"^```sh remedy:{name}\n((?:.*\n)+?)```", (MANUALS / "klock-doctor.1.md").read_text(), re.M)[1]
+    script = re.search(rf"^```sh remedy:{name}\n((?:.*\n)+?)```", (MANUALS / "klock-redis.7.md").read_text(), re.M)[1]
     script = script.replace("redis-cli", f"redis-cli -p {port}")
     for old, new in replacements.items():
         script = script.replace(old, new)
@@ -172,7 +172,7 @@ def test_a_cache_keeps_evicting_and_the_locks_move(configured, make_klock):
     assert once(klock)
     del klock.env["KLOCK_ALLOW_EVICTION"]
     remedy = examine(klock)["eviction"]["remedy"]
-    assert "CONFIG SET" not in remedy and "klock-doctor(1)" in remedy
+    assert "CONFIG SET" not in remedy and "klock-redis(7)" in remedy
     run_from_manual("move", cache.port, **{"OLD": "127.0.0.1", "NEW 6379": f"127.0.0.1 {own.port}"})
     assert not once(make_klock(own.url))
 

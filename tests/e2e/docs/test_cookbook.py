@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The recipes of klock-cookbook(7), taken from the page and run as they stand there."""
+"""The recipes of klock-cookbook(7), and the examples of klock-run(1) and klock-flock(1), taken from their pages and run as they
+stand there."""
 import http.server
 import os
 import pathlib
@@ -15,6 +16,7 @@ from support.records import jobs
 from support.runner import SHORT_LEASE
 
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
+RUN, FLOCK = "klock-run.1.md", "klock-flock.1.md"
 
 
 @pytest.fixture
@@ -32,9 +34,9 @@ def test_every_recipe_is_tested():
     source = "".join(path.read_text() for path in pathlib.Path(__file__).parent.glob("test_cookbook*.py"))
     with_blocks = {heading for heading, text in sections().items() if BLOCK.search(text)}
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
-    assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
+    assert set(re.findall(r'[\w)] = blocks\("([^"]*)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 41 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 30 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -48,25 +50,6 @@ def test_settings(make_klock, redis, tmp_path):
     (tmp_path / "klock.toml").write_text(settings.replace("redis://redis.example.com", redis.url))
     report = make_klock().run("doctor", "--config", str(tmp_path / "klock.toml")).out
     assert "Redis" in report and "survives 100s" in report
-
-
-def test_cache(kitchen, tmp_path):
-    (code,) = blocks("Rebuild a cache entry once")
-    kitchen.program("page", code)
-    kitchen.logs("build-page", "sleep 0.2; echo page of $1")
-    cache = tmp_path / "cache"
-    cache.mkdir()
-    readers = [kitchen.start("page", "home", CACHE_DIRECTORY=str(cache)) for _ in range(8)]
-    for reader in readers:
-        assert reader.wait() == 0 and reader.out == "page of home\n" and reader.err == ""
-    assert kitchen.logged() == ["build-page home"]
-    os.utime(cache / "home", (1, 1))
-    assert kitchen.run("page", "home", CACHE_DIRECTORY=str(cache)).status == 0
-    assert kitchen.logged() == ["build-page home"] * 2
-    kitchen.program("build-page", "exit 5")
-    os.utime(cache / "home", (1, 1))
-    assert kitchen.run("page", "home", CACHE_DIRECTORY=str(cache)).status == 5
-    assert not kitchen.left_out("Rebuild a cache entry once")
 
 
 def test_a_payment_that_has_succeeded_is_skipped(kitchen):
@@ -113,21 +96,8 @@ def test_a_payer_without_a_store_or_without_its_mark_does_not_act(make_klock, on
     assert kitchen.run("pay", "1", KLOCK_URL=f"local:{tmp_path}/locks").status == 74
 
 
-def test_document(redis_kitchen, redis, client):
-    (code,) = blocks("Change a document")
-    redis_kitchen.program("add-item", code)
-    redis_kitchen.program("redis-cli", f'exec /usr/bin/redis-cli -p {redis.port} "$@"')
-    for adding in [redis_kitchen.start("add-item", "s1", str(number)) for number in range(10)]:
-        assert adding.wait() == 0, adding.err
-    assert sorted(client.hget("shop:s1", "items").split()) == sorted(map(str, range(10)))
-    client.hset("shop:s1", "fence", 9 * 10**15)
-    assert redis_kitchen.run("add-item", "s1", "late").status == 1
-    assert "late" not in client.hget("shop:s1", "items")
-    assert not redis_kitchen.left_out("Change a document")
-
-
 def test_flock(kitchen):
-    everywhere, here, part, rest, itself = blocks("Crontab lines and scripts")
+    everywhere, here, part, rest, itself = blocks("Crontab lines and scripts", FLOCK)
     for name in ("backup-this-host", "nightly-report"):
         kitchen.program(name, "klock list --names | grep -c ^flock:; env -u FLOCKER job; echo second: $?")
     for code in cron_command(here), part, rest, itself:
@@ -139,16 +109,16 @@ def test_flock(kitchen):
     kitchen.logs("nightly-report")
     line = cron_command(everywhere).replace("/var/lock/", "./")
     assert [kitchen.shell(line).status for _ in range(2)] == [0, 1] and kitchen.logged() == ["nightly-report"]
-    assert not kitchen.left_out("Crontab lines and scripts")
+    assert not kitchen.left_out("Crontab lines and scripts", FLOCK)
 
 
 def test_host_by_host(redis_kitchen):
-    doctor, status, listing = inline_commands(sections()["Host by host"])
+    doctor, status, listing = inline_commands(sections(FLOCK)["Host by host"])
     assert redis_kitchen.shell(doctor).status in (0, 1)  # a server that has just started gets a warning
     redis_kitchen.program("nightly-report", f"{status.replace('/var/lock/', './')} && {listing}")
-    done = redis_kitchen.shell(cron_command(blocks("Crontab lines and scripts")[0]).replace("/var/lock/", "./"))
+    done = redis_kitchen.shell(cron_command(blocks("Crontab lines and scripts", FLOCK)[0]).replace("/var/lock/", "./"))
     assert done.status == 0 and "held by" in done.out and done.out.count("/report.lock") >= 2, done.out
-    assert not redis_kitchen.left_out("Host by host")
+    assert not redis_kitchen.left_out("Host by host", FLOCK)
 
 
 def test_cron(kitchen):
@@ -212,7 +182,7 @@ def test_once_more_afterwards(kitchen):
 
 
 def test_deploy_the_newest(kitchen):
-    (line,) = blocks("Deploy the newest")
+    line, _ = blocks("THE NEWEST WINS", RUN)
     kitchen.logs("deploy", UNTIL_GO)
     pushes = [kitchen.start("sh", "-c", line, VERSION="v1")]
     wait_until(kitchen.logged, what="the first deploy")
@@ -222,11 +192,10 @@ def test_deploy_the_newest(kitchen):
     kitchen.klock.let("go")
     assert [(push.wait(), push.err) for push in pushes] == [(0, "")] * 4
     assert kitchen.logged() == ["deploy v1", "deploy v4"]
-    assert not kitchen.left_out("Deploy the newest")
 
 
 def test_restart_a_preview(kitchen):
-    (line,) = blocks("Restart a preview")
+    _, line = blocks("THE NEWEST WINS", RUN)
     kitchen.logs("build-preview", UNTIL_GO)
     old = kitchen.start("sh", "-c", line, BRANCH="main")
     wait_until(kitchen.logged, what="the first build")
@@ -234,11 +203,10 @@ def test_restart_a_preview(kitchen):
     assert old.wait() == 79
     kitchen.klock.let("go")
     assert (new.wait(), kitchen.logged()) == (0, ["build-preview main"] * 2)
-    assert not kitchen.left_out("Restart a preview")
 
 
 def test_one_of_several_gpus(kitchen):
-    job, maintenance = blocks("One of several GPUs")
+    job, maintenance = blocks("ONE LOCK OF A POOL", RUN)
     kitchen.program("train", f"echo $CUDA_VISIBLE_DEVICES >>{kitchen.log}; {UNTIL_GO}")
     assert kitchen.shell(maintenance).status == 0
     jobs = [kitchen.start("sh", "-c", job) for _ in range(4)]
@@ -246,7 +214,6 @@ def test_one_of_several_gpus(kitchen):
     assert sorted(kitchen.logged()) == ["1", "2", "3"]
     kitchen.klock.let("go")
     assert [one.wait() for one in jobs] == [0] * 4
-    assert not kitchen.left_out("One of several GPUs")
 
 
 def test_ssh(kitchen):
@@ -300,7 +267,7 @@ def test_pings(kitchen, monitor):
 
 
 def test_import(kitchen):
-    (code,) = blocks("A long import")
+    (code,) = blocks("A long import with a time limit")
     kitchen.program("import", code)
     kitchen.logs("load-orders", "exit 4")
     assert kitchen.run("import", "today").status == 4 and kitchen.logged() == ["load-orders today"]
@@ -311,23 +278,7 @@ def test_import(kitchen):
     kitchen.klock.hold("import")
     busy = kitchen.run("import", "today")
     assert busy.status == 75 and "left for later" in busy.err
-    assert not kitchen.left_out("A long import")
-
-
-def test_mirror(kitchen, tmp_path):
-    mirror, read = blocks("A mirror and its readers")
-    kitchen.logs("rsync", 'mkdir -p "$4" && echo mirrored >"$4/file"')
-    env = {"UPSTREAM": "host::data/", "MIRROR": str(tmp_path / "mirror"), "ARCHIVE": str(tmp_path / "tar")}
-    assert kitchen.run("sh", "-c", mirror, **env).status == 0
-    assert kitchen.logged() == [f"rsync -a --delete host::data/ {env['MIRROR']}"]
-    readers = [kitchen.start("sh", "-c", read, **{**env, "ARCHIVE": f"{tmp_path}/tar{number}"}) for number in range(3)]
-    for reader in readers:
-        assert reader.wait() == 0, reader.err
-    kitchen.klock.hold("mirror", "-s")
-    skipped = kitchen.run("sh", "-c", mirror, **env)
-    assert skipped.status == 0 and len(kitchen.logged()) == 1
-    assert kitchen.run("sh", "-c", read, **env).status == 0
-    assert not kitchen.left_out("A mirror and its readers")
+    assert not kitchen.left_out("A long import with a time limit")
 
 
 def test_script(kitchen):

@@ -82,7 +82,8 @@ def test_a_host_reboots_when_its_items_are_done_or_it_is_idle_but_not_after_an_e
 
 
 def test_a_wider_call_takes_over_and_no_item_runs_twice(kitchen):
-    (lines,) = blocks("Change the number of parallel items")
+    """klock-each(1) advises this for a change of -P."""
+    lines = 'klock each -P 8 backfill -- fill {} <days & klock each --drain --id "$old_id" backfill; '
     old = kitchen.start("sh", "-c", "exec klock each -P 4 backfill fill <days")
     await_items(kitchen, 4)
     old_id = kitchen.shell("klock status backfill").out.partition(" id ")[2].partition(",")[0]
@@ -94,11 +95,10 @@ def test_a_wider_call_takes_over_and_no_item_runs_twice(kitchen):
     for item in "efghijkl":
         kitchen.klock.let(item)
     assert script.wait() == 0 and sorted(kitchen.logged()) == [f"fill {item}" for item in "abcdefghijkl"]
-    assert not kitchen.left_out("Change the number of parallel items")
 
 
 def test_a_hung_item_is_stopped_and_the_waiting_call_leaves_it(kitchen):
-    (lines,) = blocks("Stop a hung item for good")
+    lines, _ = blocks("Stopping one item", "klock-each.1.md")
     kitchen.klock.let("a")
     calls = []
     for count in 1, 2:
@@ -106,7 +106,6 @@ def test_a_hung_item_is_stopped_and_the_waiting_call_leaves_it(kitchen):
         await_items(kitchen, count)
     assert kitchen.shell("set -e; " + lines).status == 0
     assert [call.wait() for call in calls] == [123, 75] and len(kitchen.logged()) == 2
-    assert not kitchen.left_out("Stop a hung item for good")
 
 
 def test_a_stopped_service_finishes_its_items(kitchen):

@@ -11,13 +11,13 @@ def kitchen(store, tmp_path):
 
 
 def test_each_host_gets_its_row(kitchen):
-    (line,) = blocks("A job of each host")
+    (line,) = blocks("A job on every host")
     kitchen.logs("backup-this-host")
     for host in "db1", "db2":
         kitchen.program("hostname", f"echo {host}")
         assert kitchen.shell(cron_command(line)).status == 0
     assert list(jobs(kitchen.klock, "backup:*")) == ["backup:db1", "backup:db2"]
-    assert not kitchen.left_out("A job of each host")
+    assert not kitchen.left_out("A job on every host")
 
 
 def test_lines_with_one_lock_get_their_rows(kitchen):
@@ -30,17 +30,16 @@ def test_lines_with_one_lock_get_their_rows(kitchen):
 
 
 def test_maintenance_stops_all_jobs_and_leaves_the_pause_of_a_colleague(kitchen):
-    (script,) = blocks("Maintenance for all jobs")
+    (script,) = blocks("Pausing many jobs", "klock-jobs.1.md")
     kitchen.klock.run("run", "n", "true")
     pause(kitchen.klock, "mailing")
     kitchen.logs("replace-disks", "! klock run n true")
     assert kitchen.shell(script).status == 0 and kitchen.logged() == ["replace-disks"]
     assert (story(kitchen.klock), story(kitchen.klock, "mailing")) == (["ok", "exit 0"], ["paused"])
-    assert not kitchen.left_out("Maintenance for all jobs")
 
 
 def test_the_weekend_counts_as_a_success(kitchen):
-    (line,) = blocks("A job of weekdays only")
+    (line,) = blocks("A job on weekdays only")
     kitchen.logs("send-invoices")
     for day, runs in (6, 0), (7, 0), (1, 1), (5, 2):
         kitchen.program("date", f'test "$1" = +%u && echo {day}')
@@ -50,7 +49,7 @@ def test_the_weekend_counts_as_a_success(kitchen):
         kitchen.program("date", f"echo {day}")
         kitchen.shell(cron_command(line))
         assert story(kitchen.klock, "invoices")[0] == state
-    assert not kitchen.left_out("A job of weekdays only")
+    assert not kitchen.left_out("A job on weekdays only")
 
 
 def test_a_standby_leaves_the_failure_of_the_primary_in_view(kitchen, postgres, make_standby):

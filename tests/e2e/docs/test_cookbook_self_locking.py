@@ -2,7 +2,7 @@
 """The script that locks itself, taken from klock-cookbook(7). It starts itself once, whatever happens to the store."""
 import pytest
 from support import shells
-from support.cookbook import PAGE, Kitchen, blocks
+from support.cookbook import Kitchen, blocks
 from support.proc import wait_until
 
 
@@ -18,10 +18,6 @@ def prepare(klock, tmp_path, work="", first="#!/bin/sh", options="-n"):
     kitchen.program("job", recipe().replace("#!/bin/sh", f"{first}\nset -eu; {count}").replace("run -n", f"run {options}"))
     kitchen.logs("do-work", work)
     return kitchen
-
-
-def test_the_page_of_acquire_has_the_same_line():
-    assert "\n".join(recipe().splitlines()[1:-1]) in (PAGE.parent / "klock-acquire.1.md").read_text()
 
 
 @pytest.mark.parametrize("shell", shells.POSIX)

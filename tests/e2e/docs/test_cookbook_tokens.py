@@ -34,7 +34,7 @@ def test_a_job_outlives_its_tokens_and_a_failed_renewal(make_klock, make_postgre
         login = RedisLogin(issued, [server])
         settings = re.sub('postgres://[^"]*', server.tls_url.replace("//", f"//{login.user}@"), settings)
     config = tmp_path / "klock.toml"
-    config.write_text(settings.replace(path, str(file)).replace("/etc/klock/rds-authorities.pem", str(authority.ca)))
+    config.write_text(settings.replace(path, str(file)).replace("/etc/klock/rds-ca.pem", str(authority.ca)))
     kitchen = Kitchen(make_klock(), tmp_path / "kitchen")
     kitchen.klock.env["KLOCK_CONFIG"] = str(config)
     kitchen.program("renew-token", script)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The lines of klock-each(1), and the adoption of --changed, taken from the pages and run as they stand there."""
+"""The lines of klock-each(1), and the changelog's steps for adopting --changed, run as they stand there."""
 import gzip
 import pathlib
 import re
@@ -7,6 +7,8 @@ import shutil
 
 import pytest
 from support.cookbook import BLOCK, PAGE, Kitchen
+from support.proc import wait_until
+from support.shapes import shape
 
 TEXT = PAGE.with_name("klock-each.1.md").read_text()
 EQUIVALENTS = [tuple(line.replace("\\|", "|") for line in row) for row in re.findall(r"^\| `((?:xargs|parallel) .*)` \| `(.*)` \|$", TEXT, re.M)]
@@ -36,7 +38,7 @@ def effects(kitchen, line, folder):
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.*klock each", TEXT, re.M)) == 8
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.* \| `.*klock each", TEXT, re.M)) == 8
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
@@ -94,8 +96,27 @@ def test_the_migration_ends_at_the_first_failed_tenant(kitchen):
     assert (done.status, done.out) == (123, "1\n2\n")
 
 
+def test_the_sample_of_a_running_batch_is_what_status_prints(on_redis, tmp_path):
+    kitchen = Kitchen(on_redis, tmp_path / "kitchen")
+    command, _, shown = example("about 4m10s to go").partition("\n")
+    kitchen.program("load.sh", 'case $1 in in/empty.csv) exit 3;; *March*) exec sleep 1000;; esac')
+    kitchen.start("sh", "-c", "printf '%s\\n' a in/empty.csv b 'in/Orders March.csv' c >list; exec klock each import load.sh <list")
+    wait_until(lambda: on_redis.state("import")["batch"], timeout=30, what="the batch has a report")
+    assert shape(kitchen.shell(command.removeprefix("$ ")).out) == shape(shown)
+
+
+def test_the_sample_of_a_failed_item_is_what_each_and_status_print(kitchen, tmp_path):
+    (tmp_path / "klock.toml").write_text("record-output = true\n")  # as in the default store
+    kitchen.program(pathlib.Path(kitchen.klock.directory, "load.sh"), 'test "$1" != in/a.csv || { echo line 7: no such customer; exit 3; }')
+    kitchen.shell("printf '%s\\n' in/a.csv in/b.csv >files")
+    steps = re.findall(r"^\$ (.*)\n((?:[^$].*\n)+)", example("no such customer"), re.M)
+    assert len(steps) == 2
+    for command, shown in steps:
+        assert shape(kitchen.shell(command + " 2>&1", KLOCK_CONFIG=str(tmp_path / "klock.toml")).out) == shape(shown)
+
+
 def test_after_the_adoption_of_changed_only_new_and_changed_files_are_loaded(kitchen):
-    text = PAGE.with_name("klock-upgrading.7.md").read_text().partition("### Batches")[2]
+    text = (PAGE.parents[1] / "CHANGELOG.md").read_text().partition("### Batches")[2]
     listing, marking = BLOCK.findall(text)[:2]
     kitchen.program(pathlib.Path(kitchen.klock.directory, "load.sh"), 'echo "$1"')
     # Like the marks of earlier releases, those of names without a file have no note.

@@ -1,19 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""The table of limits in klock-limits(7): a value at the limit works, and one far beyond it is refused with little memory."""
-import pathlib
+"""The table of limits in klock(1): a value at the limit works, and one far beyond it is refused with little memory."""
 import re
 
 import pytest
+from support.cookbook import sections
 from support.mounts import after_mounts
-
-PAGE = pathlib.Path(__file__).parents[3] / "man/klock-limits.7.md"
 
 
 def also(count):
     return [f"--also=n{number}" for number in range(count - 1)]
 
 
-# For each row that says "refused": the words for a value of that size, and the limit.
+# For each row: the words for a value of that size, and the limit.
 REFUSED = {
     "a lock's name, or the value of --group or --once": [
         (lambda n: ["run", "n" * n, "true"], 200),
@@ -25,7 +23,7 @@ REFUSED = {
     "--since, --until": [(lambda n: ["log", "--since", f"{n * 365}d"], 100)],
     "--slots": [(lambda n: ["run", "--slots", str(n), "n", "true"], 10_000)],
     "locks of one run": [(lambda n: ["run", *also(n), "n", "true"], 64)],
-    "items of --one-of": [(lambda n: ["run", "--one-of", f"1-{n}", "n", "true"], 256)],
+    "locks in the list of --one-of": [(lambda n: ["run", "--one-of", f"1-{n}", "n", "true"], 256)],
 }
 FILES = {"configuration, password, token or certificate file": "#" * (1 << 20) + "\n",
          "dots in klock.toml, outside strings and comments": "a." * 100_000 + "a = 1\n"}
@@ -38,7 +36,8 @@ def bounded(on_local):
 
 
 def test_each_refusal_of_the_table_is_tried():
-    assert set(re.findall(r"^\| (.*) \| .* \| refused \|$", PAGE.read_text().replace("`", ""), re.M)) == {*REFUSED, *FILES, "lease"}
+    rows = re.findall(r"^\| (.*) \| .* \|$", sections("klock.1.md")["LIMITS"].replace("`", ""), re.M)[2:]
+    assert set(rows) == {*REFUSED, *FILES, "lease"}
 
 
 @pytest.mark.parametrize("row", REFUSED)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The traps of klock-acquire(1), and the tee of klock-signals(7), taken from their pages."""
+"""The traps and the tee of klock-acquire(1), taken from the page."""
 import re
 import signal
 
@@ -8,7 +8,8 @@ from support import shells
 from support.cookbook import BLOCK, PAGE, Kitchen
 from support.proc import wait_until
 
-(TRAPS,) = [code for code in BLOCK.findall(PAGE.with_name("klock-acquire.1.md").read_text()) if "trap" in code]
+TEXT = PAGE.with_name("klock-acquire.1.md").read_text()
+(TRAPS,) = [code for code in BLOCK.findall(TEXT) if "trap" in code]
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash"])
@@ -28,7 +29,7 @@ def test_the_traps_keep_the_status_and_end_a_forced_script(store, tmp_path, shel
 
 @pytest.mark.parametrize("ignores", [False, True])
 def test_a_trap_can_print_only_through_a_tee_that_ignores_sigterm(on_local, ignores):
-    (row,) = [line for line in PAGE.with_name("klock-signals.7.md").read_text().splitlines() if "tee log" in line]
+    (row,) = [line for line in TEXT.splitlines() if ">(tee log)" in line]
     logger = re.findall(r">\([^`]*\)", row)[ignores]
     script = shells.start(on_local, f"""lock=$(klock acquire n) && eval "$lock" || exit; exec > {logger}; tee=$!
         trap '{"" if ignores else "wait $tee;"} echo tidy; exit 3' TERM; sh -c 'echo stuck; exec sleep 1000'""")

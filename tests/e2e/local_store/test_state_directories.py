@@ -13,7 +13,7 @@ from support.records import story
 from support.runner import NOBODY, let_go
 from support.users import shell
 
-MANUAL = pathlib.Path(__file__).parents[3] / "man/klock-users.7.md"
+MANUAL = pathlib.Path(__file__).parents[3] / "man/klock-stores.7.md"
 WEB = 7301
 ELSEWHERE = "/var/lib/work/xdg"
 ONCE = "run", "--once", "today", "n", "echo", "ran"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What klock-platforms(7) says of other servers and of proxies."""
+"""What klock-redis(7) says of other servers and of proxies."""
 import json
 import socket
 import subprocess

@@ -4,10 +4,12 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import subprocess
 
 import pytest
 from support import shells
+from support.cookbook import blocks
 from support.proc import wait_until
 from support.rights import KEYS, rights, take_part
 from support.runner import SHORT_LEASE
@@ -182,3 +184,13 @@ def test_a_database_other_than_0(make_klock, user, redis, client):
     assert make_klock(redis.url + "/3").state("n")["state"] == "held" and holder.status is None
     user(*rights("lock"))
     assert make_klock(klock.url + "/3").run("run", "m", "--", "true").status == 77
+
+
+def test_the_manuals_complete_user_has_the_listed_rights_and_no_others(redis, make_klock):
+    (line,) = blocks("PERMISSIONS", "klock-redis.7.md")
+    words = shlex.split(line.replace("\\\n", " "))
+    assert {word for word in words if word.startswith("+")} == {"+info", *rights("lock", "channels", "log", "read", "force")}
+    subprocess.run([words[0], "-p", str(redis.port), *words[1:]], check=True, stdout=subprocess.DEVNULL)
+    klock = make_klock(f"redis://batch:PASSWORD@127.0.0.1:{redis.port}")
+    take_part(klock)
+    assert "exit 0" in klock.run("jobs").out

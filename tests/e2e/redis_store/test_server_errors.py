@@ -6,7 +6,7 @@ from support.rights import rights, take_part
 
 
 def user_of(redis, *granted):
-    """The URL of a user with these rights on klock's keys and channels, as klock-stores(7) has them for this version."""
+    """The URL of a user with these rights on klock's keys and channels, as klock-redis(7) has them for this version."""
     client = redis.client()
     channels = [] if client.info()["redis_version"].startswith("6.0") else ["resetchannels", "&{klock:*"]
     client.execute_command("ACL", "SETUSER", "job", "on", ">pw", "~klock:*", "~{klock:*", *channels, *granted)

@@ -222,7 +222,7 @@ def test_a_service_that_a_step_has_started_goes_on(on_local, end):
 
 def start_with_early_signal(klock, text):
     """When the script's input ends, its step begins, and sends it TERM as soon as it waits. An earlier signal would leave
-    bash with half a pipeline, which is the limit "a step that has just begun" of klock-signals(7)."""
+    bash with half a pipeline, which is the limit "a step that has just begun" of klock-acquire(1)."""
     step = write_step(klock, first="echo $$ >early.pid; until grep -q do_wait /proc/$SCRIPT/wchan; do :; done; kill $SCRIPT")
     script = start(klock, "export SCRIPT=$$; echo up; read x; " + text.format(step), preexec_fn=shells.in_the_foreground)
     wait_until(lambda: script.out, what="held")

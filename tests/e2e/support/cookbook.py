@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The recipes of klock-cookbook(7), and a place to run them that knows which of their commands have run."""
+"""The recipes of klock-cookbook(7) and of other pages, and a place to run them that knows which of their commands have run."""
 import configparser
 import pathlib
 import re
@@ -8,13 +8,13 @@ PAGE = pathlib.Path(__file__).parents[3] / "man/klock-cookbook.7.md"
 BLOCK = re.compile(r"^```\w*\n(.*?)^```$", re.M | re.S)
 
 
-def sections():
+def sections(page=PAGE.name):
     """{heading: text}"""
-    return dict(re.findall(r"^###? ([^\n]*)$(.*?)(?=^###? |\Z)", PAGE.read_text(), re.M | re.S))
+    return dict(re.findall(r"^###? ([^\n]*)$(.*?)(?=^###? |\Z)", PAGE.with_name(page).read_text(), re.M | re.S))
 
 
-def blocks(heading):
-    return BLOCK.findall(sections()[heading])
+def blocks(heading, page=PAGE.name):
+    return BLOCK.findall(sections(page)[heading])
 
 
 def inline_commands(text):
@@ -79,7 +79,7 @@ class Kitchen:
     def logged(self):
         return self.log.read_text().splitlines() if self.log.exists() else []
 
-    def left_out(self, heading):
+    def left_out(self, heading, page=PAGE.name):
         """The calls of klock under that heading that have not been made here."""
         made = {signature(call.split("\1")) for call in self.calls.read_text().split("\0")[:-1]}
-        return klock_commands(sections()[heading]) - made
+        return klock_commands(sections(page)[heading]) - made

@@ -7,7 +7,7 @@ import subprocess
 from . import shells
 from .proc import wait_until
 
-MANUAL = pathlib.Path(__file__).parents[3] / "man" / "klock-stores.7.md"
+MANUAL = pathlib.Path(__file__).parents[3] / "man" / "klock-redis.7.md"
 KEYS = ["~klock:*", "~{klock:*", "&{klock:*"]
 
 

@@ -21,8 +21,8 @@ struct StateDirectory {
   std::optional<time_t> announced = {};
 };
 
-// The state directory of the default store, by the rules under "State directories" in klock-users(7). It need
-// not exist yet. Creates nothing.
+// The state directory of the default store, by the rules under "State directories" in klock-stores(7). It
+// need not exist yet. Creates nothing.
 StateDirectory default_state_directory();
 
 // Whether `path` is below /tmp, /var/tmp or $TMPDIR. Such a directory is never announced.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The checks of `klock doctor` for PostgreSQL. klock-checks(7) describes them.
+// The checks of `klock doctor` for PostgreSQL. klock-doctor(1) lists them.
 #pragma once
 
 #include "lease/diagnosis.hpp"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// klock's tables. klock-postgresql(7) describes them. Times are microseconds since 1970 by the server's
+// klock's tables. src/INTERNALS.md describes them. Times are microseconds since 1970 by the server's
 // clock, so no time zone matters, and all text is ASCII, so no encoding does.
 #pragma once
 

@@ -250,11 +250,11 @@ std::optional<Finding> judge_difference(const AclProbe& trial, const Reply& repl
   if (trial.need == Need::one_shard && reply.text.starts_with("CROSSSLOT"))
     return Finding{Severity::danger, "slots",
                    "the server refuses a script over several slots: no lock can be taken",
-                   "use redis-cluster://; for shards behind one address see klock-platforms(7)"};
+                   "use redis-cluster://; for shards behind one address see klock-redis(7)"};
   if (const Fault meaning = fault_of(reply.text); trial.words[0] == "SUBSCRIBE" && is_unknown_error(meaning))
     return Finding{Severity::warning, "channels",
                    "to SUBSCRIBE in a transaction " + meaning.error.what + ": " + k_not_woken,
-                   "see klock-platforms(7)"};
+                   "see klock-redis(7)"};
   return std::nullopt;
 }
 

@@ -135,7 +135,7 @@ bool is_full(std::int64_t used, std::int64_t limit) {
 std::string stop_eviction(const ServerFacts& facts) {
   std::string change = change_config(facts, {{"maxmemory-policy", "noeviction"}});
   if (most_memory(facts) == 0) return change;
-  const std::string move = "move the locks to a server of their own, see klock-doctor(1)";
+  const std::string move = "move the locks to a server of their own, see klock-redis(7)";
   const bool is_cache = facts.info_number("evicted_keys").value_or(0) > 0 ||
                         is_full(facts.info_number("used_memory").value_or(0), most_memory(facts).value_or(0));
   if (is_cache) return move + "; with noeviction this server would refuse the writes of all its clients";

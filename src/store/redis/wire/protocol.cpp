@@ -23,7 +23,7 @@ constexpr const char* k_needless_login_hint =
     "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_throttled = "the server takes no login just now";
 constexpr FixedHint k_acl_hint{"", "doctor",
-                               " shows which rights are missing; see Rights in Redis in klock-stores(7)"};
+                               " shows which permissions are missing; see Permissions in klock-redis(7)"};
 constexpr FixedHint k_renamed_hint{"was it renamed or disabled? ", "doctor", " shows which one"};
 
 // In Redis since 7.2 and in Valkey, this prefix is followed by the same text as NOPERM is.

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""usage: tests/house/readme_picture.py [--write]
+"""usage: tests/house/timeline_picture.py [--write]
 
-The picture in the README is what `klock log --timeline` prints for the night of its story; --write puts it there.
+The picture in klock-log(1) is what `klock log --timeline` prints for the night below; --write puts it there.
 KLOCK names the binary; the default is build/dev/klock."""
 
 import json
@@ -15,8 +15,8 @@ import tempfile
 
 import surfaces
 
-README = surfaces.ROOT / "README.md"
-PICTURE = re.compile(r"(?<=^```text\n).*?(?=^```$)", re.M | re.S)
+PAGE = surfaces.ROOT / "man/klock-log.1.md"
+PICTURE = re.compile(r"(?<= --timeline\n).*?(?=^```$)", re.M | re.S)
 FIRST, SECOND, THIRD = ("db1", 4711), ("db2", 812), ("db3", 977)
 NIGHT = [("03:00:00", "acquired", FIRST), ("03:12:04", "timed_out", SECOND), ("03:12:40", "forced", FIRST)]
 NEXT = [("03:05:00", "waiting", THIRD), ("03:12:41", "acquired", THIRD), ("03:18:00", "released", THIRD)]
@@ -34,12 +34,12 @@ def picture():
 
 
 def main():
-    text, drawn = README.read_text(), picture()
+    text, drawn = PAGE.read_text(), picture()
     (shown,) = PICTURE.findall(text)
     if "--write" in sys.argv:
-        README.write_text(PICTURE.sub(lambda _: drawn, text))
+        PAGE.write_text(PICTURE.sub(lambda _: drawn, text))
     elif shown != drawn:
-        print(f"the README should have (see --write):\n{drawn}")
+        print(f"klock-log(1) should have (see --write):\n{drawn}")
         return 1
     return 0
 

@@ -3,6 +3,7 @@
 
 #include "util/text/number.hpp"
 #include "util/text/percent.hpp"
+#include "util/text/unicode.hpp"
 
 #include <array>
 

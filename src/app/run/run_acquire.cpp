@@ -8,6 +8,7 @@
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
 #include "app/wait/waiting.hpp"
+#include "util/exit_status.hpp"
 
 #include <algorithm>
 

@@ -9,6 +9,7 @@
 #include "util/backoff.hpp"
 #include "util/threads/thread.hpp"
 
+#include <deque>
 #include <future>
 #include <map>
 

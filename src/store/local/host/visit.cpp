@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/host/visit.hpp"
 
+#include "util/clock.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
 #include "util/text/number.hpp"

@@ -9,7 +9,7 @@ namespace klock::redis {
 namespace {
 
 constexpr int k_pipeline_passes = 3;
-constexpr Milliseconds k_time_for_replicas(1000);
+constexpr std::chrono::milliseconds k_time_for_replicas(1000);
 
 }  // namespace
 

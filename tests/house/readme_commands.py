@@ -50,6 +50,7 @@ class Reader:
 
     def __init__(self, directory, url, database_url):
         self.directory, self.url, self.jobs, self.typed = directory, url, [], set()
+        self.local_url = f"local:{directory}/locks"
         self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
                     "KLOCK_CONFIG": f"{directory}/klock.toml", "DATABASE_URL": database_url}
         for name in ("import", "sync", "report", "backup", "job", "manage"):
@@ -84,7 +85,7 @@ class Reader:
 
 def set_up(reader, text):
     """A store without a server, and the night before the examples."""
-    (reader.directory / "klock.toml").write_text(f'url = "local:{reader.directory}/locks"\n')
+    (reader.directory / "klock.toml").write_text(f'url = "{reader.local_url}"\n')
     yield from cron_lines(reader, text)
     reader.run('klock run --record-output --output backup.log backup -c '
                '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
@@ -115,8 +116,7 @@ def cron_lines(reader, text):
 
 
 def many_hosts(reader, text):
-    """Ends the batch of the examples, and moves to the server."""
-    reader.run("klock force-release import --yes")
+    """Moves to the server."""
     (configuration,) = re.findall(r"```toml\n(.*?)```", text, re.S)
     (reader.directory / "klock.toml").write_text(configuration.replace("redis://redis.example.com", reader.url))
     output, status = reader.run("klock doctor")
@@ -155,6 +155,7 @@ def faults(text):
             return [*found, *set_up(reader, without_server), *terminal(reader, text), *many_hosts(reader, with_server),
                     *other_tools(reader, text), *in_sentences(reader, text), *left_out(reader, text)]
         finally:
+            reader.run(f"klock force-release --url {reader.local_url} import --yes")
             for job in reader.jobs:
                 job.terminate()
                 job.wait(60)

@@ -139,6 +139,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     return drain_calls(*request.drain, context, names.batch()).transform([](int status) {
       return ExitResult{status};
     });
+  if (request.shell_command && !request.clear) KLOCK_CHECK(marking_shell_command(*request.shell_command));
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   const auto list = read_list(STDIN_FILENO, request.null, [&] {
     if (speaks_to_terminal(context.say))
@@ -155,7 +156,6 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     return clear_items(batch, context).transform([](int status) { return ExitResult{status}; });
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
-  if (request.shell_command) KLOCK_CHECK(marking_shell_command(*request.shell_command));
   const RunOutcome outcome =
       perform_run(request, context, signals, [&](Run& run) { return call_steps(run, batch); });
   return ExitResult{outcome.report.exit_status, outcome.die_of};

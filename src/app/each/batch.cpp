@@ -37,9 +37,10 @@ Result<std::vector<std::string>> Batch::command_of(const Items& some) const {
   std::vector<std::string> words = line.words_for(some);
   if (!request.shell_command) return words;
   // A | in an item must not decide on the shell, unless the item is the string.
-  KLOCK_TRY(argv, marking_shell_command(line.is_item_the_string() ? words.front() : *request.shell_command));
-  argv.erase(std::ranges::find(argv, "-c") + 1, argv.end());
-  argv.push_back(std::move(words.front()));
+  const std::string& text = line.is_item_the_string() ? words.front() : *request.shell_command;
+  KLOCK_TRY(argv, marking_shell_command(text));
+  argv.erase(std::ranges::find(argv, "-c") + 2, argv.end());
+  argv.back().replace(argv.back().size() - text.size(), text.size(), words.front());
   if (const std::string shell = users_shell(); is_posix_shell(shell)) {
     argv.push_back(shell);
     argv.insert(argv.end(), some.begin(), some.end());

@@ -44,6 +44,16 @@ bool ends_in_variable(std::string_view text) {
   return percent_encode_except(name, "_") == name && name.find_first_of("0123456789") != 0;
 }
 
+// Without quotes, an item could continue the name of a variable, or be the number of a descriptor.
+bool is_safe_without_quotes(std::string_view before, std::string_view after) {
+  return !ends_in_variable(before) &&
+         !(before.ends_with(' ') && (after.starts_with('<') || after.starts_with('>')));
+}
+
+bool is_posix_script(Reader reader) {
+  return reader == Reader::posix_shell || reader == Reader::named_shell;
+}
+
 bool any_placeholder(const Placeholder& /*placeholder*/) {
   return true;
 }
@@ -81,7 +91,7 @@ Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view sh
 // The word after a script is its $0, which would swallow an item.
 void ItemLine::add_name_of_script(std::span<const Reader> readers) {
   for (std::size_t i = 1; i < words_.size(); ++i)
-    if (readers[i - 1] == Reader::posix_shell && !words_[i].placeholders.empty()) {
+    if (is_posix_script(readers[i - 1]) && !words_[i].placeholders.empty()) {
       words_.insert(words_.begin() + static_cast<std::ptrdiff_t>(i), Word{"sh", {}});
       return;
     }
@@ -89,12 +99,21 @@ void ItemLine::add_name_of_script(std::span<const Reader> readers) {
 
 // A script that is only the placeholder is meant to run the item.
 void ItemLine::add_word(const std::string& text, Reader reader) {
+  const bool is_operand = reader == Reader::program_unless_option;
   const bool is_text =
-      reader == Reader::program || (reader != Reader::joining_shell && text == texts_.front());
-  words_.push_back(
-      {text, !is_text && reader == Reader::posix_shell
-                 ? placeholders_in_script(text, texts_)
-                 : placeholders_in_word(text, texts_, is_text ? Quoting::none : Quoting::unknown)});
+      reader == Reader::program || is_operand || (reader != Reader::joining_shell && text == texts_.front());
+  std::vector<Placeholder> found =
+      !is_text && is_posix_script(reader)
+          ? placeholders_in_script(text, texts_)
+          : placeholders_in_word(text, texts_, is_text ? Quoting::none : Quoting::unknown);
+  for (Placeholder& one : found) {
+    one.may_begin_option |= is_operand && found.front().at == 0;
+    one.is_bare_if_plain =
+        reader == Reader::named_shell &&
+        is_safe_without_quotes(std::string_view(text).substr(0, one.at),
+                               std::string_view(text).substr(one.at + texts_[one.kind].size()));
+  }
+  words_.push_back({text, std::move(found)});
 }
 
 bool ItemLine::names_variable() const {
@@ -102,7 +121,7 @@ bool ItemLine::names_variable() const {
       words_, [](const Word& word) { return word.text.find("KLOCK_ITEM") != std::string::npos; });
 }
 
-bool ItemLine::has_placeholder(bool (*test)(const Placeholder&)) const {
+bool ItemLine::has_placeholder(const std::function<bool(const Placeholder&)>& test) const {
   return std::ranges::any_of(words_,
                              [&](const Word& word) { return std::ranges::any_of(word.placeholders, test); });
 }
@@ -114,8 +133,7 @@ Status ItemLine::check_habits(const EachRequest& request) const {
   };
   if (std::ranges::count(request.command, ":::") + std::ranges::count(request.command, "::::") > 0)
     return refuse("klock takes no items after ::: or ::::", "pass them on standard input, one per line");
-  if (!request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty() &&
-      words_[0].placeholders[0].at == 0)
+  if (!request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty())
     return refuse(
         "'" + request.name + "' was taken as the batch's name, so each item would run as a program",
         "write 'klock each NAME " + request.name + " ...', or put -- before a command that is the item");
@@ -157,7 +175,7 @@ Status ItemLine::check_for_several(const EachRequest& request, std::span<const R
   if (request.output_dir) return refuse("the items of a command have no output of their own", "use --output");
   for (std::size_t i = 0; i < words_.size(); ++i) {
     const auto& [text, placeholders] = words_[i];
-    const bool is_script = readers[i] == Reader::posix_shell || readers[i] == Reader::other_shell;
+    const bool is_script = is_posix_script(readers[i]) || readers[i] == Reader::other_shell;
     if (is_script &&
         (!placeholders.empty() || text.find("KLOCK_ITEM") != text.npos || readers[i] == Reader::other_shell ||
          (text.find("$@") == text.npos && text.find("${@") == text.npos)))
@@ -177,9 +195,12 @@ std::size_t ItemLine::uses_of_item() const {
 }
 
 Status ItemLine::check(std::string_view item) const {
-  if (!has_placeholder([](const Placeholder& one) { return one.quoting == Quoting::unknown; }) ||
-      is_plain_text(item))
-    return {};
+  const auto is_unknown = [&](const Placeholder& one) {
+    if (!one.may_begin_option || one.quoting == Quoting::unknown) return one.quoting == Quoting::unknown;
+    const std::string part = k_item_parts[one.kind].of(item);
+    return part.empty() || part.starts_with('-');
+  };
+  if (!has_placeholder(is_unknown) || is_plain_text(item)) return {};
   return failure(
       ErrorKind::bad_input,
       "a shell could run a part of it, as klock cannot quote it in this place of the command",
@@ -198,7 +219,9 @@ std::vector<std::string> ItemLine::words_for(const std::vector<std::string_view>
     std::size_t copied = 0;
     for (const Placeholder& placeholder : placeholders) {
       word.append(text, copied, placeholder.at - copied);
-      word += quoted_for(placeholder.quoting, k_item_parts[placeholder.kind].of(item));
+      const std::string part = k_item_parts[placeholder.kind].of(item);
+      const bool is_bare = placeholder.is_bare_if_plain && !part.empty() && is_plain_text(part);
+      word += is_bare ? part : quoted_for(placeholder.quoting, part);
       copied = placeholder.at + texts_[placeholder.kind].size();
     }
     word.append(text, copied);

@@ -7,6 +7,8 @@
 #include "app/requests.hpp"
 #include "util/result.hpp"
 
+#include <functional>
+
 namespace klock {
 
 class ItemLine {
@@ -33,7 +35,7 @@ class ItemLine {
 
   void add_word(const std::string& text, Reader reader);
   void add_name_of_script(std::span<const Reader> readers);
-  bool has_placeholder(bool (*test)(const Placeholder&)) const;
+  bool has_placeholder(const std::function<bool(const Placeholder&)>& test) const;
   Status check_for_several(const EachRequest& request, std::span<const Reader> readers) const;
   Status check_habits(const EachRequest& request) const;
 

@@ -7,6 +7,7 @@
 #include "util/text/shell_word.hpp"
 
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <utility>
 
@@ -34,6 +35,15 @@ std::size_t script_of_posix_shell(std::span<const std::string> words, std::size_
   return has_c ? at : words.size();
 }
 
+// The same for a shell whose options may come later, as in `docker run --entrypoint sh IMAGE -ec SCRIPT`.
+std::size_t script_of_distant_shell(std::span<const std::string> words, std::size_t shell) {
+  for (std::size_t at = shell + 1; at < words.size(); ++at)
+    if (const std::string& word = words[at]; word.starts_with('-') && word.find('c') != word.npos &&
+                                             word.find_first_not_of("aceilouvx", 1) == word.npos)
+      return script_of_posix_shell(words, at - 1);
+  return words.size();
+}
+
 std::size_t script_of_other_shell(std::span<const std::string> words, std::size_t shell) {
   for (std::size_t at = shell + 1; at < words.size(); ++at) {
     const std::string& word = words[at];
@@ -51,6 +61,24 @@ std::optional<std::size_t> kind_at(std::string_view rest, std::span<const std::s
   return found == texts.end() ? std::nullopt : std::optional(static_cast<std::size_t>(found - texts.begin()));
 }
 
+bool is_quiet_grep(std::span<const std::string> words) {
+  const auto is_grep = [](const std::string& word) {
+    return has_item("grep, egrep, fgrep, zgrep, bzgrep, xzgrep, rg", base_name(word));
+  };
+  const bool is_wrapped = has_item("sudo, env, nice, timeout, stdbuf, busybox", base_name(words.front()));
+  auto word = is_wrapped ? std::ranges::find_if(words, is_grep) : words.begin();
+  if (word == words.end() || !is_grep(*word)) return false;
+  for (bool is_value = false; ++word != words.end() && (is_value || *word != "--");) {
+    if (std::exchange(is_value, false) || !word->starts_with('-')) continue;
+    if (has_item("--quiet, --silent", *word)) return true;
+    if (word->starts_with("--")) continue;
+    const std::size_t with_value = word->find_first_of("efmdABCD");
+    if (word->find('q') < with_value) return true;
+    is_value = with_value == word->size() - 1;
+  }
+  return false;
+}
+
 // Reads a script just far enough to know its quotes and its simple commands. Each function that reads a
 // construct begins after the construct's opening, and ends after its closing.
 class ScriptReader {
@@ -58,19 +86,23 @@ class ScriptReader {
   ScriptReader(std::string_view script, std::span<const std::string> texts)
       : rest_(script), size_(script.size()), texts_(texts) {}
 
-  std::vector<Placeholder> read() && {
+  std::pair<std::vector<Placeholder>, Pipelines> read() && {
+    const bool has_bar = rest_.find('|') != rest_.npos;
     commands(false);
     if (is_unbalanced_) doubt(0, found_.size());
-    return std::move(found_);
+    pipelines_.has_any |= is_unbalanced_ && has_bar;
+    return {std::move(found_), pipelines_};
   }
 
  private:
   static constexpr int k_deepest = 50;
 
-  // The words of a simple command without their quotes, and for each the range of its placeholders.
+  // A simple command, and where it stands.
   struct Command {
-    std::vector<std::string> words;
-    std::vector<std::pair<std::size_t, std::size_t>> ranges;
+    std::vector<std::string> words = {};                           // without their quotes
+    std::vector<std::pair<std::size_t, std::size_t>> ranges = {};  // of the placeholders of each word
+    std::optional<std::string> writer = {};  // after a |: the first word of the pipeline
+    bool is_pattern = false;                 // the words are the patterns of a branch of `case`
   };
 
   bool take(std::string_view text) {
@@ -102,18 +134,18 @@ class ScriptReader {
     return true;
   }
 
-  void commands(bool is_nested) {
-    Command command;
-    while (is_nested ? !ends_with(")") : !rest_.empty()) {
+  void commands(bool is_nested, std::optional<std::string> writer = {}) {
+    Command command{.writer = std::move(writer)};
+    while (!is_nested ? !rest_.empty() : (command.is_pattern && is_at(")")) || !ends_with(")")) {
       if (is_at("#") && !kind_at(rest_, texts_)) {
         rest_.remove_prefix(std::min(rest_.find('\n'), rest_.size()));
       } else if (take("(")) {
-        parentheses();
+        if (!command.is_pattern || !command.words.empty())
+          parentheses(command.words.empty() ? command.writer : std::nullopt);
       } else if (is_at("<>") || rest_.starts_with("&>")) {
         redirection(command);
       } else if (is_at(";&|)\n")) {
-        end(command);
-        if (next() == "\n") here_documents();
+        separator(command);
       } else if (!take(" ") && !take("\t") && !take("\\\n")) {
         add_word(command);
       }
@@ -121,41 +153,80 @@ class ScriptReader {
     end(command);
   }
 
-  void parentheses() {
+  void separator(Command& command) {
+    if (take("\n")) {
+      // A command may stand on the line after its |, and the `in` of a `case` on a later line too.
+      if (!command.words.empty() && !awaits_in(command)) end(command);
+      here_documents();
+    } else if (command.is_pattern) {
+      if (next() == ")") command = {};
+    } else if (take(";;&") || take(";;") || take(";&")) {
+      end(command);
+      command.is_pattern = true;
+    } else if (!take("||") && next() == "|" && !is_in_test_) {
+      take("&");
+      pipelines_.has_any = true;
+      std::string writer = command.writer.value_or(command.words.empty() ? "" : command.words.front());
+      end(command);
+      command.writer = std::move(writer);
+    } else {
+      end(command);
+    }
+  }
+
+  void parentheses(std::optional<std::string> writer = {}) {
     if (++depth_ > k_deepest)
-      is_lost_ = true;
+      is_lost_ = is_unbalanced_ = true;
     else if (is_at("("))
       expression(")");
     else
-      commands(true);
+      commands(true, std::move(writer));
     --depth_;
+  }
+
+  static bool awaits_in(const Command& command) {
+    return !command.is_pattern && command.words.size() == 2 && command.words.front() == "case";
   }
 
   void add_word(Command& command) {
     const std::size_t first = found_.size();
     std::string text = word();
-    // The parenthesis after a pattern has no partner.
+    // Some shells take the parenthesis after a pattern for the end of a substitution.
     is_lost_ |= text == "case" && depth_ > 0;
     if (text == "[[" || text == "]]") is_in_test_ = text == "[[";
-    if (text == "{") return end(command);
+    if (text == "in" && awaits_in(command)) {
+      command = {.is_pattern = true};
+      return;
+    }
+    if (command.words.empty() && text == "esac") command.is_pattern = false;
+    if (text == "{" && !command.words.empty()) return end(command);
     const bool is_prefix =
-        has_item("!, if, then, elif, else, while, until, do, time, command, builtin", text) ||
+        has_item("{, !, if, then, elif, else, while, until, do, time, command, builtin", text) ||
         text.find('=') != text.npos;
-    if (command.words.empty() && is_prefix) return;
+    if (command.words.empty() && is_prefix && !command.is_pattern) return;
     command.words.push_back(std::move(text));
     command.ranges.emplace_back(first, found_.size());
   }
 
   void end(Command& command) {
-    const auto [words, ranges] = std::exchange(command, {});
+    const auto [words, ranges, writer, is_pattern] = std::exchange(command, {});
+    if (words.empty()) return;
+    pipelines_.feeds_quiet_grep |=
+        writer && !has_item("echo, printf", base_name(*writer)) && is_quiet_grep(words);
+    pipelines_.sets_pipefail |=
+        has_item("set, shopt, setopt, unsetopt", words.front()) && std::ranges::count(words, "pipefail") > 0;
     const std::vector<Reader> readers = readers_of(words);
-    const bool evaluates = !words.empty() && has_item("eval, trap, let, alias", words.front());
+    const bool evaluates = has_item("eval, trap, let, alias", words.front());
     bool follows_exec = false;
     for (std::size_t i = 0; i < words.size(); ++i) {
       const auto [from, to] = ranges[i];
+      const bool is_operand = readers[i] == Reader::program_unless_option;
       const bool is_whole_script = readers[i] != Reader::joining_shell && words[i] == texts_.front();
-      if (evaluates || (readers[i] != Reader::program && !is_whole_script)) doubt(from, to);
-      for (std::size_t one = from; one < to; ++one) found_[one].follows_exec |= follows_exec;
+      if (evaluates || (readers[i] != Reader::program && !is_operand && !is_whole_script)) doubt(from, to);
+      for (Placeholder& one : std::span(found_).subspan(from, to - from)) {
+        one.follows_exec |= follows_exec;
+        one.may_begin_option |= is_operand && kind_at(words[i], texts_);
+      }
       follows_exec |= has_item("-exec, -execdir, -ok, -okdir, xargs, parallel", base_name(words[i]));
     }
   }
@@ -220,7 +291,7 @@ class ScriptReader {
 
   bool expansion(std::string& text, bool is_quoted) {
     if (take("`")) {
-      escaped_text("`");
+      backquotes();
     } else if (!take("$")) {
       return false;
     } else if (take("(")) {
@@ -237,13 +308,24 @@ class ScriptReader {
     return true;
   }
 
-  // Backquotes, or $'...'. In the latter, dash knows no escaped quote.
-  void escaped_text(std::string_view closing) {
-    for (std::string text; !ends_with(closing);) {
+  // Backquotes, or $'...'. In the latter, dash knows no escaped quote. Returns the text, without the
+  // backslashes that backquotes remove.
+  std::string escaped_text(std::string_view closing) {
+    std::string text;
+    while (!ends_with(closing)) {
       const bool is_escaped = take("\\");
       is_lost_ |= is_escaped && closing == "'" && is_at("'");
-      if (!placeholder(Quoting::unknown, text)) next();
+      if (is_escaped && !is_at("\\`$")) text += '\\';
+      if (!placeholder(Quoting::unknown, text)) text += next();
     }
+    return text;
+  }
+
+  void backquotes() {
+    const std::string script = escaped_text("`");
+    ScriptReader inner(script, texts_);
+    inner.pipelines_ = pipelines_;
+    pipelines_ = std::move(inner).read().second;
   }
 
   // Arithmetic, or ${...}. Shells do not agree on what a single quote means in there.
@@ -268,6 +350,7 @@ class ScriptReader {
   const std::size_t size_;
   const std::span<const std::string> texts_;
   std::vector<Placeholder> found_;
+  Pipelines pipelines_;
   std::vector<std::pair<std::string, bool>> documents_;  // that begin with the next line
   int depth_ = 0;
   bool is_in_test_ = false;     // between [[ and ]]
@@ -285,16 +368,25 @@ std::vector<Reader> readers_of(std::span<const std::string> words) {
   std::vector<Reader> readers(words.size(), Reader::program);
   bool is_rsync = false;  // whose -e names ssh, but which protects the names of its files
   for (std::size_t i = 0; i < words.size(); ++i) {
-    const std::string_view name = base_name(words[i]);
+    const std::string_view word = words[i];
+    const std::size_t equals = word.starts_with("--entrypoint=") ? word.find('=') + 1 : 0;
+    const std::string_view name = base_name(word.substr(equals));
     is_rsync |= name == "rsync";
     if (name == "su" || (name == "ssh" && !is_rsync)) {
       std::ranges::fill(std::span(readers).subspan(i + 1), Reader::joining_shell);
+      if (i + 1 < words.size() && !words[i + 1].starts_with('-'))
+        readers[i + 1] = Reader::program_unless_option;
       break;
     }
     const bool is_posix = is_posix_shell(name);
     if (!is_posix && !has_item(k_with_other_script, name)) continue;
     const std::size_t script = is_posix ? script_of_posix_shell(words, i) : script_of_other_shell(words, i);
-    if (script < words.size()) readers[script] = is_posix ? Reader::posix_shell : Reader::other_shell;
+    if (script < words.size()) {
+      readers[script] = !is_posix ? Reader::other_shell : i == 0 ? Reader::posix_shell : Reader::named_shell;
+    } else if (is_posix && i > 0 && word.find('=', equals) == word.npos) {
+      if (const std::size_t later = script_of_distant_shell(words, i); later < words.size())
+        readers[later] = Reader::distant_shell;
+    }
   }
   return readers;
 }
@@ -311,7 +403,11 @@ std::vector<Placeholder> placeholders_in_word(std::string_view word, std::span<c
 }
 
 std::vector<Placeholder> placeholders_in_script(std::string_view script, std::span<const std::string> texts) {
-  return ScriptReader(script, texts).read();
+  return ScriptReader(script, texts).read().first;
+}
+
+Pipelines pipelines_in_script(std::string_view script) {
+  return ScriptReader(script, std::array<std::string, 1>{"{}"}).read().second;
 }
 
 // Each form ends the quotes around it, because single quotes are the only ones that all shells read alike.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-// Finds out how a shell would read each placeholder of a line, so that an item can be put there as text.
-// Where shells differ, or a further shell reads the text again, the answer is `unknown`. All functions are
-// pure.
+// Finds out how a shell would read a line: whether it has a pipeline, and how each placeholder is quoted, so
+// that an item can be put there as text. Where shells differ, or a further shell reads the text again, the
+// quoting is `unknown`. All functions are pure.
 #pragma once
 
 #include <span>
@@ -17,9 +17,12 @@ bool is_posix_shell(std::string_view program);
 // Who reads a word of a command.
 enum class Reader {
   program,
-  posix_shell,   // the word is its script
-  other_shell,   // likewise, but of another or an unknown family
-  joining_shell  // the word becomes a part of a script, as after ssh or eval
+  program_unless_option,  // the word directly after ssh or su; as an option, it may be a script
+  posix_shell,            // the word is the script of the command's first word
+  named_shell,            // likewise, but the shell's name is an argument, and may be only that
+  distant_shell,          // likewise, and other words stand between that name and the -c
+  other_shell,            // the word is a script for another or an unknown family
+  joining_shell           // the word becomes a part of a script, as after ssh or eval
 };
 
 // One element for each of `words`.
@@ -40,6 +43,14 @@ struct Placeholder {
   std::size_t kind = 0;  // an index into the texts of the placeholders
   Quoting quoting = Quoting::none;
   bool follows_exec = false;  // its command has find's -exec or xargs before it, which have a {} of their own
+  bool may_begin_option = false;  // an item with a leading dash would make the quoting unknown
+  bool is_bare_if_plain = false;  // plain text needs no quotes here, and perhaps no shell would remove them
+};
+
+struct Pipelines {
+  bool has_any = false;
+  bool feeds_quiet_grep = false;  // one ends in grep -q, and does not begin with echo or printf
+  bool sets_pipefail = false;     // or unsets it
 };
 
 // The placeholders of a word that no known shell reads, in their order. No text of `texts` is empty.
@@ -48,6 +59,8 @@ std::vector<Placeholder> placeholders_in_word(std::string_view word, std::span<c
 // The same for the script of a POSIX shell. A comment has none, and neither has the text after a $ or after a
 // backslash outside quotes.
 std::vector<Placeholder> placeholders_in_script(std::string_view script, std::span<const std::string> texts);
+// Those in command substitutions count, but not those that are text for eval or for a further shell.
+Pipelines pipelines_in_script(std::string_view script);
 
 // The script's text that gives the shell the bytes of `text` as a part of one word. Precondition: `text` has
 // no NUL, and for Quoting::unknown is_plain_text().

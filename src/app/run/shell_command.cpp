@@ -17,6 +17,9 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_shells_with_pipefail = "bash, rbash, zsh, ksh93, mksh";
+// With --posix and xpg_echo, the echo of bash reads backslashes as that of dash does, but knows no -n.
+constexpr char k_echo_of_dash[] =
+    R"(echo() { if [ "${1-}" = -n ]; then shift; local IFS=" "; printf %b "$*"; else builtin echo "$@"; fi; }; )";
 
 // False also if the shell cannot be started, which the run then reports.
 bool lacks_pipefail(std::string shell) {
@@ -41,36 +44,19 @@ std::vector<std::string> shell_command(const std::string& text) {
   return {users_shell(), "-c", text};
 }
 
-bool has_pipeline(std::string_view text) {
-  char quote = 0;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    const char before = i > 0 ? text[i - 1] : ' ';
-    if (c == '\\' && quote != '\'') {
-      ++i;
-    } else if (quote != 0) {
-      if (c == quote) quote = 0;
-    } else if (c == '\'' || c == '"') {
-      quote = c;
-    } else if (c == '#' && std::string_view(" \t\n;").find(before) != text.npos) {
-      i = std::min(text.find('\n', i), text.size());
-    } else if (text.substr(i).starts_with("||")) {
-      ++i;
-    } else if (c == '|' && before != '>') {
-      return true;
-    }
-  }
-  // A quote without a partner, as in a here-document, is no quote.
-  return quote != 0 && text.find('|') != text.npos;
-}
-
 bool needs_pipefail(std::string_view text) {
-  return has_pipeline(text) && is_posix_shell(users_shell());
+  return pipelines_in_script(text).has_any && is_posix_shell(users_shell());
 }
 
 Result<std::vector<std::string>> marking_shell_command(const std::string& text) {
   using Argv = std::vector<std::string>;
   if (!needs_pipefail(text)) return shell_command(text);
+  if (const Pipelines pipelines = pipelines_in_script(text);
+      pipelines.feeds_quiet_grep && !pipelines.sets_pipefail)
+    return failure(ErrorKind::usage,
+                   "the string of -c gets pipefail, with which a pipeline into grep -q can fail although "
+                   "grep finds its text",
+                   "write 'grep ... >/dev/null' in place of -q, or begin the string with 'set +o pipefail;'");
   const std::string shell = users_shell();
   static const bool needs_bash = lacks_pipefail(shell);
   if (!needs_bash) return Argv{shell, "-o", "pipefail", "-c", text};
@@ -81,8 +67,8 @@ Result<std::vector<std::string>> marking_shell_command(const std::string& text) 
         shell + " has no pipefail, and there is no bash, so a failed pipeline would be marked as done",
         "install bash, or set SHELL to a shell with pipefail");
   // With these options, echo and braces mean what they do in dash.
-  return Argv{
-      std::get<std::string>(bash), "--posix", "-O", "xpg_echo", "+B", "-o", "pipefail", "-c", text, shell};
+  return Argv{std::get<std::string>(bash), "--posix", "-O", "xpg_echo", "+B", "-o", "pipefail", "-c",
+              k_echo_of_dash + text,       shell};
 }
 
 }  // namespace klock

@@ -79,6 +79,24 @@ TEST(ItemLine, TheScriptOfAShellIsFoundBehindWrappersAndOptions) {
   EXPECT_EQ(expanded(line_of("sh\tjob.sh\t-c\tx {}"), "a b"), "sh\tjob.sh\t-c\tx a b");
 }
 
+TEST(ItemLine, APlainItemGetsNoQuotesIfTheShellMayBeOnlyAnArgument) {
+  EXPECT_EQ(expanded(line_of("useradd\t-s\t/bin/bash\t-c\tStudent {} <{}>"), "ann"),
+            "useradd\t-s\t/bin/bash\t-c\tStudent ann <ann>");
+  EXPECT_EQ(expanded(line_of("sh\t-c\tx {}"), "ann"), "sh\t-c\tx 'ann'");
+  EXPECT_EQ(expanded(line_of("sudo\tsh\t-c\tx $dir{} {}>f"), "2"), "sudo\tsh\t-c\tx $dir'2' '2'>f");
+  EXPECT_EQ(expanded(line_of("sudo\tsh\t-c\tx {/} y"), "a/"), "sudo\tsh\t-c\tx '' y");
+}
+
+TEST(ItemLine, TheWordAfterSshTakesAnyItemThatMakesNoOption) {
+  for (const std::string command : {"ssh\t{}\tx", "grep\t-c\tsu\t{}", "-c\tssh {} x", "ssh"}) {
+    EXPECT_NE(expanded(line_of(command), "a b"), "fails") << command;
+    EXPECT_EQ(expanded(line_of(command), "-oProxyCommand=a b"), "fails") << command;
+  }
+  EXPECT_EQ(expanded(line_of("ssh\troot@{}\tx"), "-a b"), "ssh\troot@-a b\tx");
+  EXPECT_EQ(expanded(line_of("ssh\t{/}"), "a/-b c"), "fails");
+  EXPECT_EQ(expanded(line_of("su\t-c{}"), "a b"), "fails");
+}
+
 TEST(ItemLine, AScriptThatIsThePlaceholderRunsTheItem) {
   EXPECT_EQ(expanded(line_of("sh\t-c\t{}"), "x; y"), "sh\t-c\tx; y");
   EXPECT_EQ(expanded(line_of("fish\t-c"), "x; y"), "fish\t-c\tx; y");
@@ -93,12 +111,28 @@ TEST(ItemLine, BracesOfTheShellAndAStringWithTheVariableStayAsTheyAre) {
 }
 
 TEST(ItemLine, WhereTheQuotingIsUnknownOnlyAPlainItemIsInserted) {
-  for (const std::string command :
-       {"-c\tx `y {}`", "-c\tx <<E\n{}\nE", "-c\tx $(({} + 1))", "-c\t(({}))", "-c\t[[ a && {} -eq 1 ]]",
-        "-c\tif eval x {}; then :; fi", "-c\ttrap 'rm {}' EXIT", "-c\tssh h 2>&1 \"x $(y {})\"",
-        "-c\tbash -c 'x {}'", "-c\tx ${y:-{}}", "-c\ty[{}]=1", "-c\tx >&{}", "-c\tx $'{}'", "-c\tx {} 'y",
-        "ssh\th\tx\t{}", "sshpass\t-e\tssh\th\tsh\t-c\t{}", "su\tann\t-c\tx {}", "fish\t-c\tx {}",
-        "flock\tf\t-c\tx {}"}) {
+  for (const std::string command : {"-c\tx `y {}`",
+                                    "-c\tx <<E\n{}\nE",
+                                    "-c\tx $(({} + 1))",
+                                    "-c\t(({}))",
+                                    "-c\t[[ a && {} -eq 1 ]]",
+                                    "-c\tif eval x {}; then :; fi",
+                                    "-c\ttrap 'rm {}' EXIT",
+                                    "-c\tssh h 2>&1 \"x $(y {})\"",
+                                    "-c\tbash -c 'x {}'",
+                                    "-c\tx ${y:-{}}",
+                                    "-c\ty[{}]=1",
+                                    "-c\tx >&{}",
+                                    "-c\tx $'{}'",
+                                    "-c\tx {} 'y",
+                                    "ssh\th\tx\t{}",
+                                    "sshpass\t-e\tssh\th\tsh\t-c\t{}",
+                                    "su\tann\t-c\tx {}",
+                                    "fish\t-c\tx {}",
+                                    "flock\tf\t-c\tx {}",
+                                    "docker\trun\t--entrypoint\tsh\timage\t-c\tx {}",
+                                    "podman\trun\t--entrypoint=bash\timage\t-ec\t--\tx {}",
+                                    "-c\tdocker run --entrypoint sh image -c 'x {}'"}) {
     EXPECT_EQ(expanded(line_of(command), "a b"), "fails") << command;
     std::string plain = command.substr(command.starts_with("-c") ? 3 : 0);
     EXPECT_EQ(expanded(line_of(command), "aZ9_./:=@%+,-"),
@@ -117,20 +151,22 @@ TEST(ItemLine, APlaceOfUnknownQuotingLeavesTheRestOfTheScriptUsable) {
 }
 
 TEST(ItemLine, ALineThatWouldNotDoWhatItSaysIsRefused) {
-  for (const char* command : {"x\t{}\t{#}", "x\tout{%}", "x\t:::\ta", "x\t::::\tfile", "x\t{1}\t{2}",
-                              "-c\tx {1/.}", "x\t{= s/a/b/ =}", "{}", "{.}.sh\ta", "-c\tfind {} -exec x {} +",
-                              "-c\tls | xargs -I{} x", "-c\tx `y $dir{}`", "ssh\th\tx ${}"})
+  for (const char* command :
+       {"x\t{}\t{#}", "x\tout{%}", "x\t:::\ta", "x\t::::\tfile", "x\t{1}\t{2}", "-c\tx {1/.}",
+        "x\t{= s/a/b/ =}", "{}", "{.}.sh\ta", "old/{}", "-c\tfind {} -exec x {} +", "-c\tls | xargs -I{} x",
+        "-c\tx `y $dir{}`", "ssh\th\tx ${}"})
     EXPECT_EQ(expanded(line_of(command), "a"), "refused") << command;
   EXPECT_EQ(expanded(line_of("-c\tx $1", {}, "fish"), "a"), "refused");
-  for (const char* command : {"grep\ta{1}\t{}", "./bin/{}", "-c\tx $dir{}", "-c\tx `y ${dir}{} $1{} $${}`",
+  for (const char* command : {"grep\ta{1}\t{}", "-c\tx $dir{}", "-c\tx `y ${dir}{} $1{} $${}`",
                               "-c\tls {} | xargs x; y {}", "sh\t-c\tls | xargs x {}"})
     EXPECT_NE(expanded(line_of(command), "a"), "refused") << command;
   EXPECT_EQ(expanded(line_of("-c\tfind % -exec x {} {#} {1} +", "%"), "a"), "find 'a' -exec x {} {#} {1} +");
 }
 
 TEST(ItemLine, AnyScriptIsReadToItsEndAndKeepsItsOtherBytes) {
-  const std::vector<std::string> parts{"{}", "'",  "\"", "\\", "$",  "$(", "${", "(", ")",  "}", "`",   "<<",
-                                       "E",  "\n", " ",  "#",  "[[", "]]", "[",  ";", ">&", "<", "case"};
+  const std::vector<std::string> parts{"{}", "'", "\"", "\\", "$",    "$(",   "${", "(",  ")",
+                                       "}",  "`", "<<", "E",  "\n",   " ",    "#",  "[[", "]]",
+                                       "[",  ";", ">&", "<",  "case", " in ", "|",  ";;", "esac"};
   std::vector<std::string> scripts{std::string(100'000, '(') + "{}"};
   for (const std::string opening : {"$(", "${", "\"$(", "( "})
     scripts.push_back(join(std::vector(30'000, opening), "") + "{}");

@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: MIT
+"""A correct line gives the same bytes, status and files under klock as without it, apart from DIFFERENCES."""
+import os
+import pathlib
+import shlex
+import shutil
+import subprocess
+from typing import NamedTuple
+
+import pytest
+from support.ordinary_lines import COMMANDS, ODD, PLAIN, PLAIN_COMMANDS, STRINGS, make_files
+from support.proc import SLOW
+
+pytestmark = pytest.mark.every_case
+WAYS = {"run": ["run"], "expect": ["run", "--expect", "1d"], "once": ["run", "--once", "k"], "each": ["each"]}
+MARKED = ("once", "each")
+BOTH = ("dash", "bash")
+
+# All that is meant to differ: a string, the ways and the shells that it concerns, and then its status and its output.
+DIFFERENCES = {
+    "a failed pipeline fails": ("(exit 3) | cat", MARKED, BOTH, 3, ""),
+    "also in quotes": ('n="$( (exit 3) | wc -l)"', MARKED, BOTH, 3, ""),
+    "also in backquotes": ('n="`(exit 3) | wc -l`"', MARKED, BOTH, 3, ""),
+    "also in a branch of case": ("case a in a|b) (exit 3) | cat;; esac", MARKED, BOTH, 3, ""),
+    "a writer fails if head cuts it off": ("zcat app.log.gz | head -n 1", MARKED, BOTH, 141, "ERROR ssh first\n"),
+    "a pipeline into grep -q is refused": ("if zcat app.log.gz | grep -q ERROR; then echo found; fi", MARKED, BOTH, 64, ""),
+    "a pipeline gets the extensions of bash": (r"echo $'a' '\x41' | cat", MARKED, ("dash",), 0, "a A\n"),
+    "an item that klock cannot quote fails": ("echo `wc -l <{}`", ("each",), BOTH, 123, ""),
+    "the braces of find need -I": ("find . -name none -exec rm {} +", ("each",), BOTH, 64, ""),
+}
+
+
+class Result(NamedTuple):
+    status: int
+    out: bytes
+    err: bytes
+    files: dict
+
+
+@pytest.fixture(scope="module")
+def pattern(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("pattern")
+    make_files(directory)
+    return directory
+
+
+@pytest.fixture
+def attempt(on_local, pattern):
+    """attempt(shell, argv, stdin) runs `argv` in a fresh copy of the files, which is always at the same path."""
+    work = pathlib.Path(on_local.directory, "work")
+
+    def run(shell, argv, stdin=""):
+        shutil.rmtree(work, ignore_errors=True)
+        shutil.copytree(pattern, work)
+        env = {**on_local.env, "SHELL": f"/bin/{shell}", "PATH": f"{work}/bin:{on_local.env['PATH']}"}
+        done = subprocess.run(argv, input=stdin.encode(), capture_output=True, cwd=work, env=env, timeout=60 * SLOW, check=False)
+        files = {os.path.relpath(path, work): (path.stat().st_mode, path.is_file() and path.read_bytes()) for path in work.rglob("*")}
+        return Result(done.returncode, done.stdout, done.stderr, files)
+
+    return run
+
+
+def through(klock, attempt, way, shell, item, template, filled):
+    """The Result of the line, without klock's message about a failure."""
+    result = attempt(shell, [klock.path, *WAYS[way], f"{way}-{shell}-{len(item)}", *(template if way == "each" else filled)],
+                     item if way == "each" else "")
+    own = [line for line in result.err.splitlines(True) if not line.startswith(b"klock: ")]
+    return result._replace(err=b"".join(own)) if result.status != 0 else result
+
+
+def as_status_of(way, status):
+    return 123 if way == "each" and status not in (0, 64) else status
+
+
+def assert_same(klock, attempt, shell, item, direct, template, filled):
+    wanted = attempt(shell, [f"/bin/{shell}", "-c", direct])
+    for way in WAYS:
+        got = through(klock, attempt, way, shell, item, template, filled)
+        assert got == wanted._replace(status=as_status_of(way, wanted.status)), (way, shell, item)
+
+
+def test_there_are_at_least_80_different_lines():
+    assert len({*STRINGS, *map(tuple, COMMANDS + PLAIN_COMMANDS)}) >= 80
+
+
+@pytest.mark.parametrize("text", STRINGS, ids=range(len(STRINGS)))
+def test_a_string_does_the_same_as_without_klock(on_local, attempt, text):
+    filled = text.replace("{}", shlex.quote(ODD))
+    for shell in BOTH:
+        assert_same(on_local, attempt, shell, ODD, filled, ["-c", text], ["-c", filled])
+
+
+@pytest.mark.parametrize("words", COMMANDS + PLAIN_COMMANDS, ids=range(len(COMMANDS + PLAIN_COMMANDS)))
+def test_a_command_does_the_same_as_without_klock(on_local, attempt, words):
+    for shell, item in zip(BOTH, (PLAIN, PLAIN if words in PLAIN_COMMANDS else ODD)):
+        filled = [word.replace("{}", item) for word in words]
+        assert_same(on_local, attempt, shell, item, shlex.join(filled), ["--", *words], ["--", *filled])
+
+
+@pytest.mark.parametrize("text, ways, shells, status, out", DIFFERENCES.values(), ids=range(len(DIFFERENCES)))
+def test_an_intended_difference_concerns_only_its_ways(on_local, attempt, text, ways, shells, status, out):
+    filled = text.replace("<{}", "<" + shlex.quote(ODD))
+    for shell in shells:
+        direct = attempt(shell, [f"/bin/{shell}", "-c", filled])
+        assert (direct.status, direct.out) != (status, out.encode())
+        for way in WAYS:
+            got = through(on_local, attempt, way, shell, ODD, ["-c", text], ["-c", filled])
+            assert got == (direct._replace(status=as_status_of(way, status), out=out.encode()) if way in ways else direct), (way, shell)

@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: MIT
+"""Correct lines in the style of crontabs and of xargs, which klock must run as the shell does; see run/test_transparency.py.
+
+Whoever adds a rule that looks at a line, an item or a file adds the rule's near misses here. {} stands for the item."""
+import gzip
+import pathlib
+
+PLAIN, ODD = "data.csv", "Tom's März (1) $x.csv"
+ROWS = "id,name\n2,bob\n1,ann\n2,bob\n"
+LOG = "ERROR ssh first\n" + "".join(f"line {number}\n" for number in range(30_000))  # more than a pipe holds
+PROGRAMS = {"words": 'printf "[%s]" "$@"; echo',
+            "useradd": 'printf "[%s]" "$@"; echo',
+            "ssh": 'echo "on $1"; shift; exec sh -c "$*"',
+            "docker": "shell=$3; shift 4; exec $shell \"$@\"",  # run --entrypoint SHELL IMAGE ...
+            "job.sh": 'printf "[%s]" "$@"; false | cat'}
+
+
+def make_files(directory: pathlib.Path) -> None:
+    for folder in "bin", "backup/ssh":
+        (directory / folder).mkdir(parents=True)
+    for name, text in {PLAIN: ROWS, ODD: ROWS, "app.log": LOG, "env.sh": "DB=shop; say() { echo -n \"$@\"; }\n"}.items():
+        (directory / name).write_text(text)
+    (directory / "app.log.gz").write_bytes(gzip.compress(LOG.encode(), 1, mtime=0))
+    for name, text in PROGRAMS.items():
+        (directory / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
+        (directory / "bin" / name).chmod(0o755)
+
+
+# Strings for -c.
+STRINGS = [
+    # Lists, redirections and statuses
+    "cd backup && pwd | wc -l && touch stamp",
+    "test -x bin/words && words daily",
+    "test -e missing || exit 0; echo never",
+    "words a >/dev/null 2>&1",
+    "{ echo out; echo err >&2; } >>job.log 2>&1",
+    "echo err >&2; exit 3",
+    "umask 077; cp {} private",
+    "set -e; false; echo never",
+    "set -eu; . ./env.sh; echo $DB",
+    "DB=shop TZ=UTC sh -c 'echo $DB'",
+    "trap 'rm -f tmp; echo bye' EXIT; touch tmp",
+    "words one >one & words two >two & wait",
+    "exec 3>fd3; echo three >&3; exec words done",
+    "mv {} backup/ && ls backup",
+    "gzip -n <{} >{}.gz",
+    "echo new >|app.log",
+    "for f in *.log; do wc -l <$f; done",
+    "[ \"$(wc -l <{})\" -gt 3 ] && echo large",
+    "date -u -d @86400 +%F_%H%M",
+    "read -r line; echo \"$? [$line]\"",
+    # Pipelines
+    "sort {} | uniq -c | sort -rn >counts",
+    "zcat app.log.gz | tail -n 2",
+    "cut -d, -f2 {} | tr a-z A-Z | tee names",
+    "words a 2>&1 | sed 's/^/job: /' >>job.log",
+    "tail -n +2 {} | while IFS=, read -r id name; do echo \"$name=$id\"; done",
+    "awk -F, '{ sum += $1 } END { print sum }' {} | cat",
+    "tar -cf - {} | tar -C backup -xf -",
+    "seq 3 | xargs -n1 words",
+    "seq 3 |\n  paste -sd+",
+    "seq 3 | (read -r first; cat; exit 4)",
+    "zcat app.log.gz | head -n 1 || true",
+    "set -e; echo \"$(false; echo on)\" | cat",
+    "echo {1,2} a{b,c} | cat",
+    "rows=\"$(grep , {} | wc -l)\"; echo $rows",
+    "rows=`sort app.log | wc -l`; echo $rows",
+    "cat <<END | sort\nb it's\na $((1 + 1))\nEND",
+    # echo
+    "echo -n ann:secret | base64",
+    "echo -n {} | md5sum",
+    "echo -n | wc -c; echo | wc -c",
+    "IFS=,; echo -n a b | od -c",
+    r"echo 'a\tb' | od -c",
+    r"echo -n 'a\tb\n' 'c\' | od -c",
+    r"echo 'a\c' b | od -c",
+    r"echo -e 'a\tb' | od -c",
+    "echo -n -n -e 100% %s | od -c",
+    "set -u; . ./env.sh; say $DB | wc -c",
+    "echo() { printf '<%s>' \"$@\"; }; echo -n a | cat",
+    r"""bash -c 'echo -n "a\tb"' | cat""",
+    # A bar that is no pipeline
+    "case {} in *.txt|*.csv) echo 'a\\x41' $((1 | 2)); esac",
+    "case {} in (*.txt | *.csv) echo ${BASH_VERSION:+bash};; *) exit 1;; esac",
+    "kind=$(case c in a|b) echo one;; *) echo other;; esac); echo $kind ${BASH_VERSION:+bash}",
+    "grep -cE 'ann|bob' {}; echo \"a|b\" a\\|b ${BASH_VERSION:+bash} # a | b",
+    "cat <<END\na | b ${BASH_VERSION:+bash}\nEND",
+    "false || echo ${BASH_VERSION:+bash}",
+    # Near `| grep -q`
+    "grep -q ERROR app.log && sort {} | uniq",
+    "sort {} | uniq >sorted; grep -q ann sorted && echo found",
+    "if echo {} | grep -q csv; then echo table; fi",
+    "printf '%s\\n' a b | tr a c | grep -qx c && echo found",
+    "(set +o pipefail) 2>/dev/null && set +o pipefail; if zcat app.log.gz | grep -q ERROR; then touch alerted; fi",
+    "if zcat app.log.gz | grep ERROR >/dev/null; then touch alerted; fi",
+    "zcat app.log.gz | grep -c -e -q -e ERROR",
+    "zcat app.log.gz | grep -vc -- -q",
+    "zcat app.log.gz | grep -eERROR -equeue",
+    "ls *.log | xargs grep -q ERROR && echo found",
+    "ls *.log | while read -r f; do grep -q ERROR \"$f\" && echo \"$f\"; done",
+    "sort {} | uniq; echo 'a | grep -q b'",
+    "sh -c 'zcat app.log.gz | grep -q ERROR' && echo found | cat",
+    "case a in b|grep) ;; *) grep -q ann {} && echo found;; esac",
+    # Near ssh
+    "grep -c ssh {} app.log",
+    "ssh {} echo up",
+]
+
+# Commands without a shell of klock's.
+COMMANDS = [
+    ["words", "{}"],
+    ["words", "", "a b", "$HOME", "*", "-n", "--", "--once", "{}"],
+    ["wc", "-l", "{}"],
+    ["cp", "-p", "{}", "backup/{}.bak"],
+    ["mv", "{}", "backup"],
+    ["gzip", "-n", "{}"],
+    ["sed", "-i", "s/bob/rob/", "{}"],
+    ["grep", "-q", "nobody", "{}"],
+    ["cmp", "{}", "missing"],
+    ["chmod", "600", "{}"],
+    ["env", "LC_ALL=C", "sort", "-u", "{}"],
+    ["nice", "-n", "19", "timeout", "60", "md5sum", "{}"],
+    ["find", "{}", "-type", "f", "-delete"],
+    ["awk", "-F,", "{ print $2 }", "{}"],
+    ["cat", "app.log.gz", "{}"],
+    ["job.sh", "{}"],
+    # Shells that the user starts
+    ["sh", "-c", 'wc -l <"$1"', "_", "{}"],
+    ["sh", "-c", 'false | cat "$0"', "{}"],
+    ["bash", "-c", 'if zcat app.log.gz | grep -q ERROR; then echo "$1"; fi', "_", "{}"],
+    ["bash", "bin/job.sh", "-c", "conf/{}"],
+    ["env", "bash", "bin/job.sh", "-recursive", "in/{}"],
+    ["env", "bash", "bin/job.sh", "-c", "conf", "{}"],
+    ["env", "SHELL=/bin/bash", "words", "-c", "for {}"],
+    ["docker", "run", "--entrypoint", "sh", "image", "-c", 'wc -l <"$1"', "_", "{}"],
+    # Words that look like shells
+    ["grep", "-c", "ssh", "{}"],
+    ["grep", "-c", "su", "{}"],
+    ["cp", "-t", "backup/ssh", "{}"],
+    ["ssh", "{}", "echo up"],
+    ["ssh", "root@{}", "echo up"],
+]
+
+# These are correct only for an item such as PLAIN.
+PLAIN_COMMANDS = [
+    ["useradd", "-m", "-s", "/bin/bash", "-c", "Student {}", "{}"],
+    ["useradd", "-s", "/bin/sh", "-G", "staff", "-c", "<{}>, \"{}\"", "{}"],
+    ["timeout", "60", "sh", "-c", "wc -l {} '{}' \"{}\""],
+    ["docker", "run", "--entrypoint", "sh", "image", "-c", "wc -l {}"],
+    ["ssh", "db1", "wc -l {}"],
+]

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: MIT
+#include "app/items/shell_script.hpp"
+
+#include <gtest/gtest.h>
+
+namespace klock {
+namespace {
+
+TEST(PipelinesInScript, ASingleBarOutsideQuotesIsAPipeline) {
+  for (const char* text : {"a | b",
+                           "a|b",
+                           "a || b | c",
+                           "a 'x' | b",
+                           R"(a "it's" | b)",
+                           R"(a \' | b)",
+                           "x=$(a | b)",
+                           "a |& b",
+                           "a $# | b",
+                           "a # it's\nb | c",
+                           "cat <<E\nit's\nE\na | b",
+                           R"(a '\' | b)",
+                           R"sh(x="$(a | b)")sh",
+                           "x=`a | b`",
+                           R"(x="`a \`b | c\``")",
+                           R"(x="${y:-$(a | b)}")",
+                           "case a in a) b | c;; esac",
+                           "case a in a) b;; esac | c",
+                           "case a in a) b; esac; c | d",
+                           "case a in esac; b | c",
+                           "x=$(case a in a) b;; esac) | c",
+                           "f() { a | b; }",
+                           "echo case a in; a | b",
+                           "a 'b | c"})
+    EXPECT_TRUE(pipelines_in_script(text).has_any) << text;
+}
+
+TEST(PipelinesInScript, OtherBarsAreNoPipeline) {
+  for (const char* text :
+       {"", "a", "a || b", "a '|' b", R"(a "x|y")", R"(a \| b)", "a >|f", "a # b | c", R"(a "\"|")", "a \\",
+        "case $1 in a|b) c;; d | e) f;; esac", "case $1\nin\n(a|b) c;&\nif|do) f\nesac", "x=`a '|'`",
+        "x=$((1 | 2))", R"sh(x="$(case a in a|b) c;; esac)")sh",
+        "case a in a) case b in b|c) ;; esac;; d|e) ;; esac", "cat <<E\na | b\nE", "[[ a =~ ^(a|b)$ ]]",
+        "eval 'a | b'"})
+    EXPECT_FALSE(pipelines_in_script(text).has_any) << text;
+}
+
+TEST(PipelinesInScript, AQuietGrepIsFoundAfterABar) {
+  for (const char* text :
+       {"a | grep -q x", "if ! a | b | /bin/egrep -iq x; then c; fi", "a |\n grep x -q", "a | grep --quiet x",
+        "a | LC_ALL=C grep -qe x", "a | { grep -q x; }", "a | (grep -q x)", "a | sudo -u b grep -m 1 -q x",
+        R"sh(x="$(a | grep -q x && b)")sh", "x=`a | grep -q x`", "echo a; b | grep -q x",
+        "{ echo a; b; } | grep -q x", "a | echo b | grep -q x"})
+    EXPECT_TRUE(pipelines_in_script(text).feeds_quiet_grep) << text;
+}
+
+TEST(PipelinesInScript, AGrepThatCutsOffNoProgramIsLeftAlone) {
+  for (const char* text : {"grep -q x f | a", "a | b; grep -q x f", "a | b || grep -q x f",
+                           "a | b\ngrep -q x f", "a | grep -e -q", "a | grep -- -q", "a | grep -equeue",
+                           "a | grep --color=never q", "a | xargs grep -q x", "a | b $(grep -q x f)",
+                           "a | sudo b -q", "if echo $x | b | grep -q x; then c; fi",
+                           "printf %s a | grep -q x", "a | while read f; do grep -q x $f; done"})
+    EXPECT_FALSE(pipelines_in_script(text).feeds_quiet_grep) << text;
+}
+
+TEST(PipelinesInScript, OnlyACommandSetsPipefail) {
+  for (const char* text : {"set +o pipefail; a", "set -euo pipefail\na", "a && { set -o 'pipefail'; b; }"})
+    EXPECT_TRUE(pipelines_in_script(text).sets_pipefail) << text;
+  for (const char* text : {"set -e; a pipefail", "a # set +o pipefail", "a 'set +o pipefail'"})
+    EXPECT_FALSE(pipelines_in_script(text).sets_pipefail) << text;
+}
+
+}  // namespace
+}  // namespace klock

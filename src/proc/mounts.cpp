@@ -8,13 +8,9 @@
 #include "util/text/split.hpp"
 
 #include <fcntl.h>
-#include <mntent.h>
 #include <sys/sysmacros.h>
 
 #include <algorithm>
-#include <climits>
-#include <map>
-#include <memory>
 
 namespace klock {
 namespace {
@@ -44,26 +40,6 @@ bool lacks_file_system(pid_t pid, const Mount& mount) {
   const std::string table = read_small_file(in_proc(pid, "mountinfo"), k_largest_mount_table);
   const std::string device = std::to_string(major(mount.device)) + ':' + std::to_string(minor(mount.device));
   return !table.empty() && table.find(' ' + device + ' ') == table.npos;
-}
-
-std::vector<MountPoint> mount_points() {
-  // The types that need a block device have a line without "nodev". A few others keep their files on one too.
-  const std::string disk_types =
-      '\n' + read_small_file("/proc/filesystems", 65536) + "\tzfs\n\toverlay\n\tecryptfs\n\tubifs\n\tjffs2\n";
-  const std::unique_ptr<FILE, int (*)(FILE*)> table(setmntent("/proc/self/mounts", "r"), endmntent);
-  std::map<std::string, MountPoint> by_path;
-  mntent entry{};
-  std::string line(std::size_t{4} * PATH_MAX, '\0');
-  while (table && getmntent_r(table.get(), &entry, line.data(), static_cast<int>(line.size())) != nullptr) {
-    const std::string type = entry.mnt_type;
-    by_path[entry.mnt_dir] = {
-        entry.mnt_dir, type == "overlay" ? entry.mnt_dir : entry.mnt_fsname, type,
-        !type.starts_with("fuse") && disk_types.find("\n\t" + type + '\n') != std::string::npos,
-        hasmntopt(&entry, "ro") != nullptr};
-  }
-  std::vector<MountPoint> mounts;
-  for (auto& [path, mount] : by_path) mounts.push_back(std::move(mount));
-  return mounts;
 }
 
 }  // namespace klock

@@ -6,7 +6,6 @@
 
 #include <optional>
 #include <string>
-#include <vector>
 
 namespace klock {
 
@@ -22,17 +21,5 @@ std::optional<Mount> mount_of(const std::string& path);
 
 // Whether /proc shows that process `pid` has no mount of the same file system.
 bool lacks_file_system(pid_t pid, const Mount& mount);
-
-struct MountPoint {
-  std::string path = {};
-  std::string source = {};  // such as "/dev/sda1"; the same for all mounts of one file system
-  std::string type = {};
-  bool is_disk = false;  // this host's kernel writes its files to a device; false for network and FUSE
-  bool is_read_only = false;
-};
-
-// Leaves out a mount that a later one at the same path covers. Touches no mounted file system. Empty without
-// /proc.
-std::vector<MountPoint> mount_points();
 
 }  // namespace klock

@@ -111,7 +111,7 @@ void SimulatedBatch::perform(Call& call, Schedule::Step::Kind kind) {
   if (kind != Kind::flush) return;
   schedule.begin_flush(flushes.emplace_back(now));
   after(plan_.flush_time, call, [this, &call, items = std::exchange(call.unflushed, {})] {
-    call.schedule->on_flushed();
+    call.schedule->on_flushed(now);
     for (const std::string_view item : items) mark(call, item);
   });
 }
@@ -205,7 +205,8 @@ void SimulatedBatch::check_start(Call& call, const Items& items) {
   EXPECT_LE(now - std::chrono::seconds(2) - 4 * plan_.round_trip, plan_.drain_at)
       << "a drained call starts an item";
   for (const auto& [item, since] : call.unmarked) {
-    EXPECT_LT(now - since, std::chrono::seconds(2)) << "an item starts while another lacks its mark";
+    EXPECT_LT(now - std::min(since, now), std::chrono::seconds(2))
+        << "an item starts while a flushed one lacks its mark";
     EXPECT_FALSE(limits.most_failures && limits.parallel == 1) << "an item overtakes a mark";
   }
 }
@@ -260,7 +261,7 @@ void SimulatedBatch::end_command(Call& call, const Items& items) {
       release(call, item, false, [] {});
       continue;
     }
-    call.unmarked[number_of(call, item)] = now;
+    call.unmarked[number_of(call, item)] = k_never;
     call.schedule->on_success(item, now);
     plan_.limits.flushes ? call.unflushed.push_back(item) : mark(call, item);
   }
@@ -284,6 +285,7 @@ void SimulatedBatch::release(Call& call, std::string_view item, bool marks_it, c
 }
 
 void SimulatedBatch::mark(Call& call, std::string_view item) {
+  call.unmarked[number_of(call, item)] = now;
   release(call, item, true, [=, this, &call] {
     ++call.done;
     call.unmarked.erase(number_of(call, item));

@@ -49,7 +49,7 @@ class SimulatedBatch {
     bool has_ended = false;
     Instant wakes = k_never;
     std::size_t commands = 0, held = 0, most_held = 0, failed = 0, done = 0;
-    std::map<std::size_t, Instant> ready, unmarked;  // since when
+    std::map<std::size_t, Instant> ready, unmarked;  // since when; the latter from the end of the flush
     std::set<std::size_t> tried;
     Items unflushed;
   };

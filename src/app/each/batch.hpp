@@ -40,6 +40,10 @@ struct Batch {
   Result<std::vector<std::string>> command_of(const Items& some) const;
   // What messages and the store may have of that argv. Never blocks.
   std::vector<std::string> shown_command_of(std::string_view item) const;
+  // The file of --output, or the directory of --output-dir.
+  std::optional<std::string> output_place() const {
+    return request.output_dir ? request.output_dir : request.output;
+  }
   // The item's file of --output-dir; nullopt without that option.
   std::optional<std::string> output_path_of(std::string_view item) const;
 

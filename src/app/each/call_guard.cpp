@@ -149,15 +149,14 @@ void CallGuard::finish_items() {
     if (labels.size() < most_descriptors_ / 2) labels.push_back(label_hold(id_for_guard(claim.token.id())));
     if (has_leases) holds.attach(i + 1, std::move(claim));
   }
-  store_marks(holds, false);
+  DiskFlush flush(batch_.output_place());
+  store_marks(holds, flush, false);
   wait_ready(guards_end_.get(), POLLIN, k_never, {});
-  store_marks(holds, true);
+  store_marks(holds, flush, true);
 }
 
-void CallGuard::store_marks(PipelinedHolds& holds, bool have_all_ended) {
+void CallGuard::store_marks(PipelinedHolds& holds, DiskFlush& flush, bool have_all_ended) {
   using State = HoldRow::State;
-  DiskFlush flush;
-  DiskFlush::Watches watches = flush.watch_work(batch_.request.output);
   std::vector<std::size_t> owed;
   for (std::size_t i = 0; i < table_->size(); ++i) {
     HoldRow& row = (*table_)[i];
@@ -166,14 +165,12 @@ void CallGuard::store_marks(PipelinedHolds& holds, bool have_all_ended) {
           row.file.is_regular ? current_file_state(batch_.items.at(row.position)) : row.file;
       if (batch_.may_mark(row.file, after)) row.set(State::succeeded, note_of_file(row.file, after));
     }
-    if ((row.state != State::succeeded && row.state != State::unmarked) || !marked_.insert(i).second)
-      continue;
-    owed.push_back(i);
-    if (row.file.is_regular) flush.watch_file(std::string(batch_.items.at(row.position)), watches);
+    if ((row.state == State::succeeded || row.state == State::unmarked) && marked_.insert(i).second)
+      owed.push_back(i);
   }
   if (owed.empty()) return;
   if (run_.settings.sync.value) flush.run();
-  if (!DiskFlush::check(watches)) return;
+  if (!flush.check()) return;
   for (const std::size_t i : owed) {
     const HoldRow& row = (*table_)[i];
     holds.add_marker(i + 1, claims_.claim_of(batch_.items.at(row.position), {}), row.note.data());

@@ -47,7 +47,7 @@ class CallGuard {
 
   // These run in the guard.
   void finish_items();
-  void store_marks(PipelinedHolds& holds, bool have_all_ended);
+  void store_marks(PipelinedHolds& holds, DiskFlush& flush, bool have_all_ended);
   void release_items();
 
   Run& run_;

@@ -85,7 +85,7 @@ class Dispatcher {
         return;
       case Step::Kind::flush:
         schedule_.begin_flush(BootClock::now());
-        return held_.flush([this] { schedule_.on_flushed(); });
+        return held_.flush([this] { schedule_.on_flushed(BootClock::now()); });
       case Step::Kind::next_pass:
         return schedule_.next_pass(BootClock::now());
       case Step::Kind::recount:
@@ -409,7 +409,7 @@ class Dispatcher {
                    tasks_,
                    messages_,
                    run_.locks->descriptors(),
-                   settings_.sync.value ? std::make_shared<DiskFlush>() : nullptr,
+                   settings_.sync.value ? std::make_shared<DiskFlush>(batch_.output_place()) : nullptr,
                    [this](std::string_view item) { schedule_.on_success(item, BootClock::now()); },
                    [this](std::string_view item, const ItemResult& result) { on_end(item, result); },
                    [this](std::string_view item) { schedule_.on_returned(item); },

@@ -131,36 +131,19 @@ void HeldItems::succeed(HeldItem& item, const std::string& note) {
   if (!call_.disks) return mark(item);
   item.stage = HeldItem::Stage::unflushed;
   unflushed_.push_back(item.id);
+  call_.holds.note_end(item.id);
 }
 
 void HeldItems::flush(std::function<void()> then) {
-  struct Flush {
-    std::vector<HoldId> ids;
-    std::vector<std::pair<std::string, DiskFlush::Watches>> directories = {};
-    std::vector<std::string> slow = {};
-  };
-  const auto flush = std::make_shared<Flush>(Flush{std::exchange(unflushed_, {})});
-  for (const HoldId id : flush->ids) {
-    HeldItem& item = held_.at(id);
-    const FileState& file = item.row->file;
-    flush->directories.emplace_back(file.is_regular || file.error == ETIMEDOUT ? "" : item.item,
-                                    std::move(item.watches));
-  }
-  call_.holds.settle(flush->ids);
-  const auto task = [flush, disks = call_.disks] {
-    // An item that is a directory is watched only now, as its command may unmount it.
-    for (auto& [path, watches] : flush->directories)
-      if (!path.empty()) disks->watch_directory(path, watches);
-    flush->slow = disks->run();
-  };
-  call_.tasks.run(task, [this, flush, then = std::move(then)] {
-    for (const std::string& slow : flush->slow) {
-      const Warning warning = warn_of_slow_disk(slow);
-      call_.tell(warning.what, warning.hint);
-    }
-    for (std::size_t i = 0; i < flush->ids.size(); ++i) {
-      HeldItem& item = held_.at(flush->ids[i]);
-      if (const Status flushed = DiskFlush::check(flush->directories[i].second); !flushed) {
+  std::vector<HoldId> ids = std::exchange(unflushed_, {});
+  call_.holds.settle(ids);
+  const auto warning = std::make_shared<std::optional<Warning>>();
+  const auto task = [warning, disks = call_.disks] { *warning = disks->run(); };
+  call_.tasks.run(task, [this, warning, ids = std::move(ids), then = std::move(then)] {
+    if (*warning) call_.tell((*warning)->what, (*warning)->hint);
+    for (const HoldId id : ids) {
+      HeldItem& item = held_.at(id);
+      if (const Status flushed = call_.disks->check(item.earlier_disk_errors); !flushed) {
         fail({&item}, {flushed.error().what, flushed.error().hint.text});
       } else if (!item.trouble.lost.empty() && !item.trouble.expired) {
         fail({&item}, {"the lease was lost: " + item.trouble.lost, k_overlap_hint});

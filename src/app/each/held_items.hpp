@@ -37,7 +37,7 @@ struct HeldItem : ItemHold {
   enum class Stage { held, unflushed, marking, returning, over } stage = Stage::held;
   CommandOutcome trouble = {};           // has a stop request or a loss
   std::optional<std::size_t> slot = {};  // while it is held
-  DiskFlush::Watches watches = {};
+  std::size_t earlier_disk_errors = 0;   // see DiskFlush::check()
   std::size_t open_requests = 0;
 };
 

@@ -41,12 +41,7 @@ Items items_of(const std::vector<HeldItem*>& held) {
 
 Slots::Slots(const Call& call, HeldItems& held, std::size_t count,
              std::function<void(std::optional<Duration>)> on_free)
-    : call_(call),
-      held_(held),
-      on_free_(std::move(on_free)),
-      slots_(count),
-      watches_(call.disks ? call.disks->watch_work(batch_.request.output) : DiskFlush::Watches()),
-      room_(room_for_items(batch_)) {
+    : call_(call), held_(held), on_free_(std::move(on_free)), slots_(count), room_(room_for_items(batch_)) {
   for (std::size_t i = 0; i < count; ++i) slots_[i].command = call.guard.take_guard_of(i);
   const sigset_t child = only(SIGCHLD);
   child_signals_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
@@ -92,24 +87,17 @@ void Slots::in_background(Slot& slot, Slot::Stage stage, Findings given, std::fu
 
 void Slots::look(Slot& slot) {
   const Items items = items_of(slot.items);
-  const auto task = [paths = std::vector<std::string>(items.begin(), items.end()),
-                     disks = call_.disks](Findings& found) {
-    for (const std::string& path : paths) {
-      const FileState& file = found.files.emplace_back(current_file_state(path));
-      DiskFlush::Watches& watches = found.watches.emplace_back();
-      if (disks && file.error == 0) disks->watch_file(path, watches);
-    }
+  const auto task = [paths = std::vector<std::string>(items.begin(), items.end())](Findings& found) {
+    for (const std::string& path : paths) found.files.push_back(current_file_state(path));
   };
   in_background(slot, Slot::Stage::looking, {}, task, &Slots::on_looked);
 }
 
 void Slots::on_looked(Slot& slot, Findings& found) {
-  const DiskFlush::Watches common = DiskFlush::anew(watches_);
   std::size_t i = 0;
   for (HeldItem* const item : std::exchange(slot.items, {})) {
-    item->row->file = found.files[i];
-    item->watches = std::move(found.watches[i++]);
-    item->watches.insert(item->watches.end(), common.begin(), common.end());
+    item->row->file = found.files[i++];
+    item->earlier_disk_errors = call_.disks ? call_.disks->errors() : 0;
     if (const FileState* const listed = batch_.file_of(item->item);
         listed != nullptr && *listed != item->row->file)
       end_for_file(*item, item->row->file, ItemEnd::changed);
@@ -119,19 +107,16 @@ void Slots::on_looked(Slot& slot, Findings& found) {
   if (slot.items.empty()) return set_free(slot);
   const auto path = batch_.output_path_of(slot.items.front()->item);
   if (!path) return launch(slot);
-  const auto task = [path, disks = call_.disks](Findings& opened) {
+  const auto task = [path](Findings& opened) {
     opened.output = OutputFile::open(*path);
     if (opened.output) opened.output->begin();
-    if (disks) disks->watch_file(*path, opened.watches.front());
   };
-  in_background(slot, Slot::Stage::opening, {.watches = {slot.items.front()->watches}}, task,
-                &Slots::on_opened);
+  in_background(slot, Slot::Stage::opening, {}, task, &Slots::on_opened);
 }
 
 void Slots::on_opened(Slot& slot, Findings& found) {
   if (!found.output) return fail(slot, {found.output.error().what, "the command was not started"});
   slot.output = *std::move(found.output);
-  slot.items.front()->watches = std::move(found.watches.front());
   launch(slot);
 }
 
@@ -200,8 +185,7 @@ void Slots::serve(std::span<const pollfd> fds) {
     if (slot.stage != Slot::Stage::looking || batch_.request.changed || now < slot.begun + k_longest_look)
       continue;
     slot.awaited.reset();
-    Findings unknown{std::vector(slot.items.size(), FileState{ETIMEDOUT}),
-                     std::vector<DiskFlush::Watches>(slot.items.size())};
+    Findings unknown{std::vector(slot.items.size(), FileState{ETIMEDOUT})};
     on_looked(slot, unknown);
   }
   if (signalfd_siginfo child{};

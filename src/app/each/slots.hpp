@@ -37,7 +37,6 @@ class Slots {
   // What another thread finds out for a slot.
   struct Findings {
     std::vector<FileState> files = {};
-    std::vector<DiskFlush::Watches> watches = {};
     Result<OutputFile> output = {};
     std::optional<Warning> survivors = {};
     std::string last_lines = {};
@@ -78,7 +77,6 @@ class Slots {
   HeldItems& held_;
   const std::function<void(std::optional<Duration>)> on_free_;
   std::vector<Slot> slots_;
-  const DiskFlush::Watches watches_;             // of the working directory and --output
   const std::size_t room_;                       // bytes for the items of one command
   std::pair<std::string, std::string> program_;  // the last that was found: as typed, and its path
   Fd child_signals_;

@@ -1,58 +1,47 @@
 // SPDX-License-Identifier: MIT
 // Brings the files of some work to the disk, so that a power cut cannot leave its marker without them. klock
-// does not know which files those are, so it flushes all disks of this host. Network and FUSE file systems
-// are never touched.
+// does not know which files those are, so a child calls sync(2). That call reports no errors, so the file
+// systems that the command holds open anyway also get syncfs(2). Holding any other would make its umount
+// fail.
 #pragma once
 
 #include "app/stop/unstoppable.hpp"
-#include "proc/mounts.hpp"
 #include "util/fd.hpp"
 #include "util/result.hpp"
-#include "util/threads/mutex.hpp"
 
-#include <functional>
-#include <map>
+#include <atomic>
 #include <string>
 #include <vector>
 
 namespace klock {
 
-// Thread-safe.
+// One thread at a time may call run(), and any thread errors().
 class DiskFlush {
  public:
-  struct Disk;
-  // A file system whose errors count for some work, from the time at which the watch was made.
-  struct Watch {
-    std::shared_ptr<Disk> disk;
-    std::size_t earlier_errors = 0;
-  };
-  using Watches = std::vector<Watch>;
+  // Watches the working directory and `output`, a file or a directory, unless they are on network or FUSE
+  // file systems. Call it before the work if possible: the kernel reports an error that another process has
+  // seen only to descriptors that were open by then. A path that cannot be opened is left out.
+  explicit DiskFlush(const std::optional<std::string>& output);
 
-  // Call these before the work if possible: the kernel reports an error that another process has seen only to
-  // descriptors that were open by then. A watch keeps a directory of its file system open. A path that cannot
-  // be opened is left out. Only a disk makes them block.
-  void watch_directory(const std::string& path, Watches& watches);
-  void watch_file(const std::string& path, Watches& watches);
-  // For the working directory, and the file of --output.
-  Watches watch_work(const std::optional<std::string>& output);
-  // The same file systems, for work that begins now. Does not block.
-  static Watches anew(Watches watches);
+  // Blocks for as long as the watched file systems take, and for the others 30 seconds at most. Returns a
+  // warning the first time that those do not finish.
+  std::optional<Warning> run();
 
-  // Blocks for as long as the watched file systems take, and for the others 30 seconds at most. Returns the
-  // mount points of those that have not finished by then.
-  std::vector<std::string> run();
-  // After run(). Errors: unmarked.
-  static Status check(const Watches& watches);
+  std::size_t errors() const { return errors_; }
+  // After run(), for work that has begun when errors() was `earlier`. Errors: unmarked.
+  Status check(std::size_t earlier = 0) const;
 
  private:
-  std::optional<std::string> disk_of(const std::string& path);
-  std::string real_path_on_disk(const std::string& path);
+  void watch(const std::string& path);
+  void start_child();
+  bool child_ends_by(Instant limit);
 
-  Mutex mutex_;
-  std::vector<MountPoint> mounts_ KLOCK_GUARDED_BY(mutex_) = mount_points();
-  std::map<std::string, std::weak_ptr<Disk>> watched_ KLOCK_GUARDED_BY(mutex_);  // by MountPoint::source
+  std::vector<std::pair<std::string, Fd>> watched_;
+  std::atomic<std::size_t> errors_ = 0;
+  std::string last_error_;
+  pid_t child_ = -1;
+  Fd end_of_child_;  // a pipe that the child's exit closes
+  bool has_warned_ = false;
 };
-
-Warning warn_of_slow_disk(const std::string& mount_point);
 
 }  // namespace klock

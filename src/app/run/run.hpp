@@ -37,9 +37,8 @@ struct Run {
   std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};
   std::optional<DiskFlush> flush = {};  // see prepare_mark()
-  DiskFlush::Watches watches = {};
-  bool has_joined_start = false;       // the run has joined a hold, and records its start and its end itself
-  bool has_warned_of_program = false;  // see begin_work()
+  bool has_joined_start = false;        // the run has joined a hold, and records its start and its end itself
+  bool has_warned_of_program = false;   // see begin_work()
   std::unique_ptr<GuardedCommand> command = {};
 
   // The context of the configured store, or of the fallback once there is one.

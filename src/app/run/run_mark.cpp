@@ -60,7 +60,7 @@ Result<bool> prepare_mark(Run& run) {
       record_failed_start(run);
     return false;
   }
-  if (run.settings.sync.value) run.watches = run.flush.emplace().watch_work(run.request.output);
+  if (run.settings.sync.value) run.flush.emplace(run.request.output);
   return true;
 }
 
@@ -76,8 +76,8 @@ void flush_work(Run& run, Work& work) {
   }
   CommandOutcome meanwhile;
   const auto flush = [&] {
-    for (const std::string& slow : run.flush->run()) run.warn(warn_of_slow_disk(slow));
-    if (const Status flushed = DiskFlush::check(run.watches); !flushed) work.failure = flushed.error();
+    run.warn(run.flush->run());
+    if (const Status flushed = run.flush->check(); !flushed) work.failure = flushed.error();
   };
   renew_during(run, is_disturbed ? work.end : meanwhile, flush, Renewer::WhenAsked::go_on);
 }

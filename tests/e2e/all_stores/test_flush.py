@@ -47,18 +47,32 @@ def fail_flush(klock):
 
 
 @everywhere
-@pytest.mark.parametrize("line, left", [
-    ("klock run --once k n -c 'echo whole >disk/f'", "whole\n"),
-    ("cd disk; klock run --once k n -c 'echo whole >f'; cd ..", "whole\n"),
-    ("echo f | klock each n -c 'echo whole >disk/$KLOCK_ITEM'", "whole\n"),
-    ("klock run --no-sync --once k n -c 'echo whole >disk/f'", ""),
-    ("echo 'sync = false' >t; echo f | klock each --config t n -c 'echo whole >disk/f'", ""),
-    ("klock run n -c 'echo whole >disk/f'", "")])
-def test_a_copy_of_the_disk_has_the_file_of_marked_work(anywhere, line, left):
+@pytest.mark.parametrize("line", [
+    "klock run --once k n -c 'echo whole >disk/f'",
+    "cd disk; klock run --once k n -c 'echo whole >f'; cd ..",
+    "echo f | klock each n -c 'echo whole >disk/$KLOCK_ITEM'",
+    "mount -t proc -o subset=pid proc /proc; klock run --once k n -c 'echo whole >disk/f'"])
+def test_a_copy_of_the_disk_has_the_file_of_marked_work(anywhere, line):
     with_disk(anywhere)
-    # In a mount namespace, the flushes of other tests do not find this disk.
-    done = shells.run(anywhere, f"set -e; {line}; cp image copy; mount -o loop copy after; cat after/f || true", timeout=40)
-    assert (done.status, done.out) == (0, left), done.err
+    done = shells.run(anywhere, f"set -e; {line}; cp image copy; mount -o loop copy after; cat after/f", timeout=40)
+    assert (done.status, done.out) == (0, "whole\n"), done.err
+
+
+@on("local")
+@pytest.mark.every_case
+@pytest.mark.parametrize("line", ["klock run --no-sync --once k n true", "echo 'sync = false' >t; echo f | klock each --config t n true", "klock run n true"])
+def test_nothing_is_flushed_without_a_mark_or_with_no_sync(odd, line):
+    odd.let("flushed")
+    done = shells.run(odd, line, env={"ODD_SYNC": odd.directory})
+    assert (done.status, os.path.exists(f"{odd.directory}/flushing")) == (0, False), done.err
+
+
+@on("local")
+def test_a_disk_with_finished_items_can_be_unmounted_during_the_flush(odd):
+    with_disk(odd)
+    line = ": >disk/a; echo disk/a | klock each n true & until test -s flushing; do sleep 0.02; done; umount disk; s=$?; : >flushed; wait $! && exit $s"
+    done = shells.run(odd, line, env={"ODD_DISK": "/none", "ODD_SYNC": odd.directory}, timeout=40)
+    assert (done.status, done.err) == (0, "")
 
 
 @everywhere
@@ -83,24 +97,24 @@ def test_a_failed_flush_fails_the_item_and_the_call_goes_on(odd):
     ("klock run --once k --output disk/log n true", 74),
     ("echo a | klock each --output disk/log n true", 123),
     ("echo a | klock each --output-dir disk/logs n true", 123),
-    (": >disk/a; echo disk/a | klock each n rm", 123),
-    (": >disk/a; ln -s disk/a link; echo link | klock each n true", 123),
-    ("echo disk | klock each n true", 123)])
-def test_an_error_of_another_disk_counts_only_for_the_item_and_the_output(odd, line, status):
+    (": >disk/a; echo disk/a | klock each n rm", 0),
+    ("echo disk | klock each n true", 0)])
+def test_an_error_of_another_disk_counts_only_for_the_output(odd, line, status):
     with_disk(odd)
     fail_flush(odd)
     done = shells.run(odd, line, env={"ODD_DISK": f"{odd.directory}/disk"}, timeout=40)
-    assert (done.status, os.path.exists(f"{odd.directory}/flushing")) == (status, True), done.err
+    assert (done.status, os.path.exists(f"{odd.directory}/flushing")) == (status, status != 0), done.err
 
 
 @pytest.mark.deep
 @on("local")
-def test_another_disk_that_is_stuck_is_named_after_30_seconds_and_the_mark_is_set(odd):
-    with_disk(odd)
-    done = odd.run("run", *ONCE, "n", "true", env={"ODD_DISK": f"{odd.directory}/disk"}, timeout=60)
-    odd.through = []
-    assert done.status == 0 and done.seconds >= 30 and f"{odd.directory}/disk is still not flushed" in done.err
-    assert is_marked(odd) and odd.is_free("n")
+def test_a_stuck_sync_gets_one_warning_and_no_second_child_and_each_mark_waits_30_seconds(odd):
+    call = each.start(odd, "ab", "--max-failures", "1", "true", env={"ODD_DISK": "/none", "ODD_SYNC": odd.directory})
+    assert call.wait(90) == 0 and call.seconds >= 60 and call.err.count("is still not flushed") == 1
+    (child,) = pathlib.Path(odd.directory, "flushing").read_text().split()
+    files = {os.readlink(path).split(":")[0] for path in pathlib.Path(f"/proc/{child}/fd").iterdir()}
+    assert (files, os.readlink(f"/proc/{child}/cwd")) == ({"/dev/null", "pipe"}, "/")
+    assert each.states(odd, "ab") == ["done"] * 2 and odd.is_free("n")
     odd.let("flushed")
 
 
@@ -167,15 +181,13 @@ def test_a_call_that_is_forced_during_the_flush_of_an_item_still_marks_it(odd):
 
 
 @everywhere
-def test_one_flush_serves_many_items_and_none_starts_while_a_mark_is_two_seconds_late(odd):
-    call = each.start(odd, range(1000), "-c", "echo $1; sleep 0.02")
+def test_items_go_on_starting_during_a_long_flush_and_get_no_mark_before_its_end(odd):
+    call = each.start(odd, range(150), "-c", "echo $1; sleep 0.02")
     await_flush(odd)
-    wait_until(lambda: holds_for(lambda out=call.out: call.out == out, 0.5), what="no further item starts")
-    started = len(call.out.split())
-    assert 1 < started <= 102 and set(each.states(odd, range(started))) == {"running"}
-    call.send(signal.SIGTERM)
+    wait_until(lambda: len(call.out.split()) == 150, timeout=30, what="all items have started")
+    assert set(each.states(odd, range(150))) == {"running"}
     odd.let("flushed")
-    assert call.wait() == 143 and each.states(odd, range(started + 1)) == ["done"] * started + ["pending"]
+    assert (call.wait(), set(each.states(odd, range(150)))) == (0, {"done"})
 
 
 @everywhere

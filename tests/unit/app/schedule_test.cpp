@@ -196,9 +196,15 @@ TEST(Schedule, ShortItemsRunAtTheirOwnRateHoweverFarTheStoreIs) {
                                 .flush_time = Milliseconds(5)},
                                1);
     EXPECT_LT(batch.seconds(), 21 + 0.06 * ms) << ms << " ms away";
-    EXPECT_LT(static_cast<double>(batch.flushes.size()), 10 * batch.seconds() + 10);
+    EXPECT_LT(static_cast<double>(batch.flushes.size()), batch.seconds() + 3);
     EXPECT_EQ(batch.given_back, 0U);
   }
+}
+
+TEST(Schedule, ASlowFlushDelaysOnlyTheEnd) {
+  const SimulatedBatch batch(
+      {.items = 600, .shortest = Milliseconds(100), .flush_time = std::chrono::seconds(10)}, 1);
+  EXPECT_LT(batch.starts.back().time, Instant(std::chrono::seconds(61)));
 }
 
 TEST(Schedule, ACallWhoseItemsTakeLongerThanASecondTakesNoneAhead) {

@@ -13,6 +13,8 @@ namespace {
 constexpr Duration k_check_interval = Milliseconds(500);
 // A removed lock file would let others in.
 constexpr Duration k_file_check_interval = Milliseconds(100);
+// Nothing is left to stop, and most such holds are released after the next flush.
+constexpr Duration k_check_interval_after_end = Milliseconds(1500);
 constexpr Duration k_time_to_settle = Milliseconds(20);
 // A round has to fit into the time of one renewal.
 constexpr std::size_t k_most_of_a_kind = 2000;
@@ -96,13 +98,20 @@ void PipelinedHolds::note_start(HoldId id) {
       false);
 }
 
+void PipelinedHolds::note_end(HoldId id) {
+  request(
+      [this, id] {
+        entries_.at(id).has_ended = true;
+        entries_.at(id).check_from = BootClock::now() + k_check_interval_after_end;
+      },
+      false);
+}
+
 void PipelinedHolds::settle(std::vector<HoldId> ids) {
   request([this, ids = std::move(ids)] {
     const Instant due = BootClock::now() + k_time_to_settle;
-    for (const HoldId id : ids) {
-      entries_.at(id).has_ended = true;
-      entries_.at(id).check_from = due;
-    }
+    for (const HoldId id : ids)
+      if (Entry& entry = entries_.at(id); !entry.is_settled) entry.check_from = due;
     next_check_ = std::min(next_check_, due);
   });
 }
@@ -303,7 +312,9 @@ void PipelinedHolds::check(Round& round, HoldId id, Hold::Extend extend) {
   if (is_call && renewed.reclaimed) tell(id, Reclaimed{});
   entry.is_settled |= entry.has_ended && !renewed.stop;
   // The next check of all holds is not for this one, if it comes early.
-  if (!is_call) entry.check_from = round.begun + check_interval();
+  if (!is_call)
+    entry.check_from =
+        round.begun + std::max(check_interval(), entry.has_ended ? k_check_interval_after_end : Duration());
   if (renewed.stop && !entry.is_settled && !std::exchange(entry.is_asked, true))
     tell(id, StopAsked{*std::move(renewed.stop)});
 }

@@ -65,8 +65,9 @@ class PipelinedHolds {
   // Keeps a hold that a dead process has taken.
   void attach(HoldId id, Claim claim);
   void note_start(HoldId id);  // see Hold::set_command_started()
-  // For holds whose commands have ended. Unless they are released very soon, the store is asked once more.
-  // After that, their loss is no news.
+  // For a hold whose command has ended. Once a later check has confirmed it, its loss is no news.
+  void note_end(HoldId id);
+  // Brings that check on, unless the holds are released very soon.
   void settle(std::vector<HoldId> ids);
   // For a hold whose command a guard has stopped, as its lease was about to end. It then counts as Lost.
   void expire(HoldId id);

@@ -10,14 +10,15 @@ namespace {
 // An inspection also finds a pause, which has to take effect within a second.
 constexpr Duration k_inspection_life = std::chrono::milliseconds(250);
 constexpr std::size_t k_least_window = 16;
-constexpr Duration k_flush_interval = std::chrono::milliseconds(100);
-// This bounds the work that the death of the host repeats.
+constexpr Duration k_flush_interval = std::chrono::seconds(1);
+// This bounds the work that an outage of the store and the death of the host repeat. It counts from the end
+// of the flush, which a slow disk of another program may delay.
 constexpr Duration k_longest_without_mark = std::chrono::seconds(2);
 // The first recount comes in time for the first report.
 constexpr Duration k_first_recount = std::chrono::milliseconds(1800);
 constexpr Duration k_recount_interval = std::chrono::seconds(10);
 constexpr Duration k_longest_recount = std::chrono::seconds(2);
-constexpr Duration k_after_own_item = 2 * k_flush_interval;
+constexpr Duration k_after_own_item = std::chrono::milliseconds(200);
 
 template <class Range>
 Items first_items(const Range& items, std::size_t most) {
@@ -56,8 +57,7 @@ Schedule::Step Schedule::next_step(Instant now) const {
 }
 
 bool Schedule::awaits_marks(Instant now) const {
-  return !unmarked_.empty() &&
-         (keeps_order_of_marks() || now >= unmarked_.front().since + k_longest_without_mark);
+  return !unmarked_.empty() && (keeps_order_of_marks() || now >= unmarked_.front().overdue_at);
 }
 
 // With locks ahead, the call asks for more only when half of them are used, so that each request is for many.
@@ -251,7 +251,7 @@ void Schedule::on_command_end(std::optional<Duration> took) {
 }
 
 void Schedule::on_success(std::string_view item, Instant now) {
-  unmarked_.push_back({item, now});
+  unmarked_.push_back({item, now, limits_.flushes ? k_never : now + k_longest_without_mark});
   if (limits_.flushes) ++unflushed_;
 }
 
@@ -273,6 +273,12 @@ void Schedule::begin_flush(Instant now) {
   unflushed_ = 0;
   is_flushing_ = true;
   next_flush_ = now + k_flush_interval;
+}
+
+void Schedule::on_flushed(Instant now) {
+  is_flushing_ = false;
+  for (std::size_t i = 0; i + unflushed_ < unmarked_.size(); ++i)
+    unmarked_[i].overdue_at = std::min(unmarked_[i].overdue_at, now + k_longest_without_mark);
 }
 
 void Schedule::next_pass(Instant now) {
@@ -297,8 +303,8 @@ Items Schedule::begin_recount(Instant now) {
 void Schedule::on_recount(const std::vector<bool>& marked, Instant now) {
   request_ = Request::none;
   tally_.on_recount(marked, now);
-  // The marks have probably appeared with that of our own item.
-  note_counts(!is_recounting(), now - k_after_own_item);
+  // The marks have probably appeared with that of our own item, and have waited as long for their flush.
+  note_counts(!is_recounting(), now - k_after_own_item - mark_delay_);
 }
 
 void Schedule::put_off_recount(Instant time) {
@@ -340,6 +346,7 @@ void Schedule::end_turn(std::string_view item, ItemEnd end, Instant now) {
     next_recount_ = std::min(next_recount_, now + k_after_own_item);
   // The wait for the flush would distort the rate.
   const bool is_done_here = end == ItemEnd::done && !unmarked_.empty();
+  if (is_done_here) mark_delay_ = now - unmarked_.front().since;
   note_counts(!is_shared_ && is_done_here, is_done_here ? unmarked_.front().since : now);
 }
 

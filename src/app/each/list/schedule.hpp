@@ -129,7 +129,7 @@ class Schedule {
   void on_returned(std::string_view item);  // the store has its lock back
   // A flush is for the items that have succeeded since the last one began.
   void begin_flush(Instant now);
-  void on_flushed() { is_flushing_ = false; }
+  void on_flushed(Instant now);
   void next_pass(Instant now);
 
   bool is_recounting() const { return tally_.is_recounting(); }
@@ -152,6 +152,7 @@ class Schedule {
   struct TimedItem {
     std::string_view item;
     Instant since;
+    Instant overdue_at = k_never;  // of its mark
   };
 
   std::size_t running() const { return tally_.count(Tally::State::running); }
@@ -190,6 +191,7 @@ class Schedule {
   Request request_ = Request::none;
   Instant asked_at_{};
   Duration inspection_time_{};
+  Duration mark_delay_{};  // from the success of our last marked item to its mark
   Instant next_request_{}, next_pass_{}, next_flush_{};
   Instant earliest_recount_ = k_never, next_recount_ = k_never;
   Instant limit_ = k_never;

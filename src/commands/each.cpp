@@ -52,6 +52,23 @@ BatchReport report_of_call(const Run& run) {
           .start_ms = boot_ms(lease.acquired_at)};
 }
 
+// Calls `task`, which uses the store, and renews the call's lease meanwhile. The call's hold shares the
+// store's connection, so a renewal that becomes due gets a hold and a connection of its own.
+void renew_beside(Run& run, const std::function<void()>& task) {
+  Lease& lease = run.locks->first().lease;
+  if (lease.deadline == k_never) return task();
+  Claim claim = run.plan.claims.front();
+  claim.is_pipelined = claim.reclaim = false;  // an attached hold lacks the fence
+  const Context context = reopen_context(run.context());
+  const auto hold = context.store->attach(std::move(claim));
+  Renewer renewer(
+      *hold, lease, run.settings.ttl.value, [](Instant) {}, Renewer::WhenAsked::go_on);
+  static_cast<void>(renewer.start(renewer.first_due()));
+  task();
+  renewer.stop();
+  lease.deadline = renewer.deadline();
+}
+
 // Whoever waits for the name should find the last reports, so they are stored before the release if possible.
 // But the release itself may show that the call has failed.
 void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std::optional<BatchReport> last) {
@@ -63,13 +80,7 @@ void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std:
   const bool has_succeeded = result_of(work.end) == RunResult::succeeded;
   const bool has_time = !run.locks->first().lost && run.locks->deadline() - BootClock::now() > time * 3 / 2;
   const bool is_early = has_succeeded || has_time;
-  if (CommandOutcome meanwhile; is_early)
-    renew_during(
-        run, meanwhile,
-        [&] {
-          reporter.finish(last, {review, has_succeeded}, time);
-        },
-        Renewer::WhenAsked::go_on);
+  if (is_early) renew_beside(run, [&] { reporter.finish(last, {review, has_succeeded}, time); });
   release_locks(run, work);
   report_work(run, work);
   if (!is_early || (has_succeeded && run.outcome.report.exit_status != 0))

@@ -82,6 +82,7 @@ Error silence_after_login() {
 
 Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Statement> statements,
                                                          Instant deadline, Interrupt interrupt) {
+  const SoleUse use(user_);
   drop_owed_answer(deadline, interrupt);
   sqlstate_.clear();
   was_lost_ = is_unreplicated_ = false;
@@ -206,6 +207,7 @@ Unexpected<Fault> Connection::broken() const {
 }
 
 Result<Wake> Connection::wait(std::span<const std::string> payloads, Instant until, Interrupt interrupt) {
+  const SoleUse use(user_);
   if (!is_open()) return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   for (bool is_late = false;;) {
     bool is_meant = false;
@@ -228,6 +230,7 @@ bool Connection::is_open() const {
 }
 
 void Connection::close() {
+  const SoleUse use(user_);
   // Closing a socket with an unread notification would reset the connection, which the server logs.
   if (is_open() && PQsocket(handle_.get()) >= 0) PQconsumeInput(handle_.get());
   if (!handle_ || is_open()) return handle_.reset();

@@ -7,6 +7,7 @@
 #include "store/postgres/wire/login.hpp"
 #include "store/postgres/wire/progress.hpp"
 #include "store/postgres/wire/target.hpp"
+#include "util/threads/sole_use.hpp"
 
 #include <sys/types.h>
 
@@ -47,9 +48,9 @@ struct LoginFacts {
   int backend_pid = 0;  // as announced at the login; a pooler makes it up
 };
 
-// One thread at a time may use a connection. It belongs to the process that has opened it: in the child of a
-// fork(2) it counts as closed, nothing is sent over it, and the next run() opens another one. Its descriptor
-// is close-on-exec, and it raises no SIGPIPE.
+// One thread at a time may use a connection (SoleUse). It belongs to the process that has opened it: in the
+// child of a fork(2) it counts as closed, nothing is sent over it, and the next run() opens another one. Its
+// descriptor is close-on-exec, and it raises no SIGPIPE.
 class Connection {
  public:
   explicit Connection(std::shared_ptr<const Target> target) : target_(std::move(target)) {}
@@ -93,6 +94,7 @@ class Connection {
   Unexpected<Fault> broken() const;
 
   const std::shared_ptr<const Target> target_;
+  SoleUse::Owner user_;
   Handle handle_;
   Progress progress_;
   pid_t owner_ = 0;

@@ -25,6 +25,7 @@ Client& ScriptPipeline::client_for(const std::string& server, std::string_view k
 }
 
 void ScriptPipeline::run(Instant deadline, Interrupt interrupt) {
+  const SoleUse use(user_);
   const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
   for (int pass = 0; pass < k_pipeline_passes && !announced_.empty(); ++pass) {
     std::map<Client*, Calls> by_client;

@@ -30,7 +30,10 @@ class ScriptPipeline {
   ScriptPipeline(Topology topology, std::optional<RoleCheck> check, IdleConnections idle)
       : topology_(std::move(topology)), check_(std::move(check)), idle_(std::move(idle)) {}
 
-  void add(std::shared_ptr<AnnouncedCall> call) { announced_.push_back(std::move(call)); }
+  void add(std::shared_ptr<AnnouncedCall> call) {
+    const SoleUse use(user_);
+    announced_.push_back(std::move(call));
+  }
   // Runs the scripts that were added since the last call. Returns by the deadline; see Client.
   void run(Instant deadline, Interrupt interrupt);
 
@@ -43,6 +46,7 @@ class ScriptPipeline {
   const Topology topology_;
   const std::optional<RoleCheck> check_;
   const IdleConnections idle_;
+  SoleUse::Owner user_;
   Calls announced_;
   // On a Cluster the servers' redirections fill these in, which needs no right. "" is the first server.
   std::map<std::uint16_t, std::string> server_of_slot_;

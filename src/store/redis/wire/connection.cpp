@@ -104,6 +104,7 @@ Io<void> Connection::connect(Instant deadline, Interrupt interrupt) {
 }
 
 bool Connection::reuse(Login login) {
+  const SoleUse use(user_);
   const auto unasked = read_reply(Instant(), {});
   if (unasked || unasked.error().cause != Cause::timeout) return false;
   prepare_login(login);
@@ -166,11 +167,13 @@ Io<void> Connection::read_role(const Reply& reply) {
 }
 
 Io<void> Connection::write(const Request& request, Instant deadline, Interrupt interrupt) {
+  const SoleUse use(user_);
   for (const Asked asked : request.asked) owed_.push_back(asked);
   return write_after_login(request.commands, request.anyway_at, deadline, interrupt);
 }
 
 Io<void> Connection::write(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  const SoleUse use(user_);
   for (std::size_t i = 0; i < commands.count(); ++i) owed_.push_back(Asked::command);
   return write_after_login(commands, k_never, deadline, interrupt);
 }
@@ -199,6 +202,7 @@ Io<void> Connection::write_after_login(const Pipeline& commands, Instant anyway_
 }
 
 Io<Received> Connection::receive(Instant deadline, Interrupt interrupt) {
+  const SoleUse use(user_);
   while (is_login(next_owed())) KLOCK_CHECK(read_login_step(deadline, interrupt));
   return read_and_match(deadline, interrupt);
 }

@@ -8,6 +8,7 @@
 #include "store/redis/wire/reply.hpp"
 #include "util/clock.hpp"
 #include "util/interrupt.hpp"
+#include "util/threads/sole_use.hpp"
 
 #include <cstdint>
 #include <deque>
@@ -160,6 +161,7 @@ class Connection {
 
   const RedisUrl url_;
   const std::string endpoint_;
+  SoleUse::Owner user_;
   LoginPassword password_;
   std::unique_ptr<Stream> stream_;
   Login kind_ = Login::plain;

@@ -147,6 +147,7 @@ void transact_all(Backend& backend, std::vector<Transaction*> transactions, Limi
 }
 
 void Pipeline::run(Limits limits) {
+  const SoleUse use(user_);
   std::vector<Transaction*> transactions;
   const auto announced = std::exchange(announced_, {});
   for (const auto& one : announced) transactions.push_back(one.get());

@@ -4,6 +4,7 @@
 
 #include "store/rules/driver/backend.hpp"
 #include "store/rules/rules.hpp"
+#include "util/threads/sole_use.hpp"
 
 #include <functional>
 #include <memory>
@@ -43,12 +44,16 @@ class Pipeline {
   explicit Pipeline(std::unique_ptr<Backend> backend) : backend_(std::move(backend)) {}
 
   Backend& backend() const { return *backend_; }
-  void add(std::shared_ptr<Transaction> transaction) { announced_.push_back(std::move(transaction)); }
+  void add(std::shared_ptr<Transaction> transaction) {
+    const SoleUse use(user_);
+    announced_.push_back(std::move(transaction));
+  }
   // Performs the transactions that were added since the last call.
   void run(Limits limits);
 
  private:
   const std::unique_ptr<Backend> backend_;
+  SoleUse::Owner user_;
   std::vector<std::shared_ptr<Transaction>> announced_;
 };
 

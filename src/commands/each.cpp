@@ -156,7 +156,8 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     if (speaks_to_terminal(context.say))
       context.say.tell(about(request.name, "still reading the list", {}, "no item starts before its end"));
   });
-  auto items = list ? split_list(list->view(), request.null) : Unexpected(list.error());
+  auto items = list ? split_list(list->view(), request.null, request.changed ? sizeof(FileState) : 0)
+                    : Unexpected(list.error());
   if (!items) return record_refused_list(request, context, items.error());
   Batch batch{request, std::move(line), std::move(names), *std::move(items)};
   if (request.dry_run) {

@@ -43,6 +43,14 @@ std::optional<JobRun> left_call_of(const BatchReport& report, const JobStatus& j
                 .result = std::to_string(report.items - report.done) + " left"};
 }
 
+// Nobody knows which items the `unlisted` failures are. But a list of `counts` that has room for all that
+// have failed, and for the `listed` ones among those that are left, is taken to include them.
+std::size_t remaining_unlisted(std::size_t unlisted, std::size_t listed, std::size_t most_failed,
+                               const BatchCounts& counts) {
+  const std::size_t left = counts.items - std::min(counts.done, counts.items);
+  return counts.items >= most_failed && listed <= left ? std::min(unlisted, left - listed) : unlisted;
+}
+
 // The result has the newest first. Of failures with the same time, the earlier one in `failures` is the
 // newer.
 std::vector<ItemFailure> newest_of_each_item(std::vector<ItemFailure> failures) {
@@ -100,7 +108,7 @@ std::vector<ItemFailure> distinct_failures(const BatchReports& reports) {
   return newest_of_each_item(std::move(failures));
 }
 
-BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call, bool has_succeeded,
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call,
                         std::vector<ItemFailure> failures) {
   BatchReport next = call.failed > 0 ? call : *kept;
   next.estimate.reset();
@@ -110,7 +118,7 @@ BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchRepor
   next.unlisted = std::max({kept ? kept->dropped() : 0, call.dropped(), failures.size() - listed});
   next.most_failed = std::max({kept && kept->dropped() > 0 ? std::max(kept->most_failed, kept->failed) : 0,
                                call.failed, failures.size()});
-  if (has_succeeded && failures.empty() && call.items >= next.most_failed) next.unlisted = 0;
+  next.unlisted = remaining_unlisted(next.unlisted, listed, next.most_failed, {call.items, call.done});
   next.failures.assign(failures.rend() - static_cast<std::ptrdiff_t>(listed), failures.rend());
   next.is_kept = listed + next.unlisted > 0;
   if (!next.is_kept) next.failed = 0;
@@ -125,7 +133,7 @@ std::string merge_reports(const ReportName& name, const std::string& one, const 
   if (name.place != k_report_with_failures) return report_text(*newer, name.batch, 0);
   std::vector<ItemFailure> failures = older->failures;
   failures.insert(failures.end(), newer->failures.begin(), newer->failures.end());
-  return report_text(kept_report(older, *newer, false, std::move(failures)), name.batch, 0);
+  return report_text(kept_report(older, *newer, std::move(failures)), name.batch, 0);
 }
 
 void add_batch(BatchStatus& batch, BatchStatus other) {
@@ -142,20 +150,18 @@ std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector
                                         const JobStatus& job) {
   if (reports.running.empty() && reports.last.empty()) return std::nullopt;
   BatchStatus batch{.is_under_way = reports.is_under_way};
-  std::size_t dropped = 0;
+  std::size_t dropped = 0, most_failed = 0;
   for (const BatchReport& report : reports.running) {
     dropped = std::max(dropped, report.dropped());
     batch.done_by_call[report.id] = report.done_here;
   }
   for (const BatchReport& report : reports.last) {
     dropped = std::max(dropped, report.dropped());
+    most_failed = std::max({most_failed, report.most_failed, report.failed});
     batch.has_last_run |= is_of_failed_run(report, job);
     batch.is_mended |=
         is_of_failed_run(report, job) && report.failed_here > 0 && report.dropped() == 0 && failures.empty();
   }
-  batch.failed = failures.size() + dropped;
-  failures.resize(std::min(failures.size(), k_most_failures));
-  batch.failures = std::move(failures);
   if (!reports.running.empty()) {
     batch.counts = counts_of_running(reports);
   } else if (!reports.is_under_way) {
@@ -163,6 +169,10 @@ std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector
     batch.counts = {newest.items, newest.done};
     batch.left_call = left_call_of(newest, job);
   }
+  if (batch.counts) dropped = remaining_unlisted(dropped, failures.size(), most_failed, *batch.counts);
+  batch.failed = failures.size() + dropped;
+  failures.resize(std::min(failures.size(), k_most_failures));
+  batch.failures = std::move(failures);
   return batch;
 }
 

@@ -61,7 +61,7 @@ std::vector<ItemFailure> distinct_failures(const BatchReports& reports);
 
 // The report that follows `kept` in the place k_report_with_failures. `failures` are those of both reports
 // that are not over. Precondition: `kept` is set, or `call` has a failure.
-BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call, bool has_succeeded,
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call,
                         std::vector<ItemFailure> failures);
 
 // One text for the report `name` from those of two directories: the newer one, with the failures of both.

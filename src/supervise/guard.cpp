@@ -234,7 +234,7 @@ bool Guard::take_holds(const msghdr& packet, const GuardMessage& message) {
   const bool is_whole =
       fds.size() == count && std::ranges::all_of(incoming_, [](const Fd& hold) { return bool(hold); });
   if (message.kind == GuardMessageKind::more) return is_whole;
-  if (is_whole) holds_.clear();  // the new descriptors replace the earlier ones
+  if (is_whole && message.kind != GuardMessageKind::add) holds_.clear();
   std::ranges::move(std::exchange(incoming_, {}), std::back_inserter(holds_));
   return is_whole;
 }

@@ -77,8 +77,8 @@ static_assert(std::atomic<std::int64_t>::is_always_lock_free && std::atomic<Stop
 // `start` starts the command, and `forward` passes a signal on to it. `spread` is for a signal that the
 // command's group has got from the terminal: with --tree the guard sends it to the processes outside that
 // group. `wake` makes the guard read GuardState again, or brings new lock descriptors. `more` brings
-// descriptors that belong to the next message.
-enum class GuardMessageKind : std::int32_t { start, forward, spread, wake, more };
+// descriptors that belong to the next message. Those of `add` do not replace the earlier ones.
+enum class GuardMessageKind : std::int32_t { start, forward, spread, wake, more, add };
 struct GuardMessage {
   GuardMessageKind kind{};
   std::int32_t value = 0;  // start: the group to join, or 0 for a new group; forward, spread: the signal

@@ -230,6 +230,11 @@ void GuardedCommand::keep_open(const std::vector<int>& hold_fds) const {
   if (!impl_->write_message({GuardMessageKind::wake, 0}, hold_fds)) impl_->sent_files.store(0);
 }
 
+void GuardedCommand::keep_open_too(const std::vector<int>& hold_fds) const {
+  impl_->sent_files.store(0);
+  static_cast<void>(impl_->write_message({GuardMessageKind::add, 0}, hold_fds));
+}
+
 bool GuardedCommand::suspend_by_terminal() {
   if (impl_->shares_group || !impl_->hand_over_terminal()) return false;
   impl_->pass_on(SIGTSTP);

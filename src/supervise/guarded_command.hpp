@@ -163,6 +163,7 @@ class GuardedCommand {
   // Makes the guard keep these descriptors open in place of the `hold_fds` of start(). An empty list, or one
   // with the same files, changes nothing. Any thread may call it.
   void keep_open(const std::vector<int>& hold_fds) const;
+  void keep_open_too(const std::vector<int>& hold_fds) const;  // likewise, but beside those that it has
 
   // Passes a signal that the klock process has received on to the command's group, unless the terminal has
   // sent it to that group too. A signal from before start() is kept, and passed on right after the start.

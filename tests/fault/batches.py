@@ -12,7 +12,7 @@ from newest import forgot, is_disturbed, was_stopped_by_a_fault
 from tolerances import MSEC, stalled
 
 WEIGHTS = {"drain": 30, **{kind: weight for kind, weight in faults.WEIGHTS.items() if "waiter" not in kind}}
-LENGTHS = {"drain": (3500, 4000)}  # ms, after which the drain is waited for
+LENGTHS = {"drain": (3500, 4000), "far": (2000, 6000), "narrow": (2000, 6000)}  # ms; a drain is waited for after that time
 KILLED = -9
 DRAINED_WITHIN = 2000 * MSEC
 LONGEST_AHEAD = 1000 * MSEC

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The laws, checked on a journal: a pure function of what the commands and the run wrote down. klock is not asked."""
 import bisect
+import signal
 from collections import Counter
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from plan import QUEUED_ITEMS, SLOT_COUNT
 
 COMMAND_STATUS = 42  # of job.c
 UNAVAILABLE = 69
+CRASHED = (70, -signal.SIGSEGV, -signal.SIGABRT)
 
 
 class Violation(NamedTuple):
@@ -168,5 +170,7 @@ def check_end(journal, hold, verdict):
         end = begin + hold.kill_after + PROMPT
         if hold.last > end + stalled(journal, begin, end):
             report("orphan", f"lived {(hold.last - begin) / MSEC:.2f} ms longer than its klock, which was killed")
+    if hold.status in CRASHED:
+        report("truth", f"has crashed with status {hold.status}")
     if hold.status == COMMAND_STATUS and hold.end is None:
         report("truth", "did not come to its end, and klock ended with its status")

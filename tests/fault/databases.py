@@ -2,7 +2,7 @@
 """The stores in PostgreSQL: see stores.py. None of their faults may lose a hold, so none is in tolerances.LOSES_DATA."""
 from host_proxies import HostProxies
 from postgres import PgBouncer, Postgres, Standby
-from stores import SLOW_MS, Store
+from stores import FAR_MS, LINKS, NARROW_BYTES, SLOW_MS, Store
 
 # A commit that does not ask for durability stays in the server's memory for long, so a crash is likely to lose it.
 FORGETFUL = {"wal_writer_delay": "10s"}
@@ -16,6 +16,7 @@ class Database(Store):
                "freeze_server": (100, 2500), "crash_server": (0, 300), "crash_pooler": (0, 300), "crash_standby": (100, 1000),
                "promote_stale_standby": (100, 500)}
     on_hosts = tuple(NETWORK_WEIGHTS)
+    links = LINKS
     awake_waiters = 8
 
     def __init__(self, _directory):
@@ -51,6 +52,12 @@ class Database(Store):
     def begin_delay(self, host, msec=SLOW_MS):
         """A change takes two round trips, a read and a write, which share the delay."""
         return self._disturb(host, "delay", msec // 2)
+
+    def begin_far(self, host):
+        return self._disturb(host, "delay", FAR_MS)
+
+    def begin_narrow(self, host):
+        return self._disturb(host, "narrow", NARROW_BYTES)
 
     def begin_crash_server(self):
         self._primary.crash()

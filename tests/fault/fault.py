@@ -12,7 +12,8 @@ programs are those of build/dev if not named; a static klock gets no steps of th
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
---one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`, and are drained too.
+--one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`, are drained too, and get
+slow and narrow links.
 
 On the store `plain` no host may run scripts in Redis, and on `mixed` half of the hosts may."""
 import argparse
@@ -85,6 +86,8 @@ class Test:
         def environment_of(host):
             return {**self._store.environment(host), **(clocks.environment(host) if clocks else {})}
         steps, weights = CONTENDERS[options.contenders]
+        if options.contenders == "batches":
+            weights = {**weights, **self._store.links}
         self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes_of(number % plan.HOSTS)),
                                       klock, job, self.path, self._writer, self._klock.env, environment_of, directory, self._store)
         self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer, self._klock_of, weights, options.without)

@@ -24,6 +24,7 @@ DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite
 LONGEST_PLACE_MS = 40_000
 # Longer than a renewal may take; shorter than half of each lease, so that something can be acquired.
 SLOW_MS = 450
+LINKS, FAR_MS, NARROW_BYTES = {"far": 8, "narrow": 8}, 180, 32_000
 # What lasts, and is bounded: the last fence of each name, the log, statistics, the records of jobs, marks, and the index of names;
 # for a minute the wishes of administrators.
 LASTING = (":jobs", ":newest", ":fence", "events", "groups", "index", "stats", ":requests", ":once:")
@@ -36,6 +37,7 @@ class Store:
     in_order = True  # who came first is served first
     awake_waiters = None  # a waiter with this many ahead of it sleeps between its looks; None: nobody does
     has_leases = True
+    links = {}  # the weights of slow and narrow links between a host and the server, for batches
     latency_ms = 0  # the most that a healthy server's answer is delayed
 
     def url(self, host):
@@ -115,6 +117,7 @@ class Direct(Servers):
                "restart": (0, 500), "wipe": (0, 500), "full_disk": (100, 500), "lose_answers": (200, 2500),
                "lose_scripts": (200, 2500)}
     on_hosts = ("fade", "cut", "blackhole", "delay", "lose_answers", "lose_scripts")
+    links = LINKS
 
     def __init__(self, directory):
         # The server's files are in memory. On a disk, a build beside the test can stall an fsync for half a second, which would
@@ -145,6 +148,12 @@ class Direct(Servers):
 
     def begin_delay(self, host, msec=SLOW_MS):
         return self._proxies.disturb(host, "delay", msec)
+
+    def begin_far(self, host):
+        return self._proxies.disturb(host, "delay", FAR_MS)
+
+    def begin_narrow(self, host):
+        return self._proxies.disturb(host, "narrow", NARROW_BYTES)
 
     def begin_restart(self):
         self._server.kill()
@@ -207,7 +216,7 @@ class Mixed(Plain):
 
 class Distant(Direct):
     """A server that never fails, at another distance from each host."""
-    weights, lengths, on_hosts = {}, {}, ()
+    weights, lengths, on_hosts, links = {}, {}, (), {}
     LATENCIES_MS = (20, 40, 60, 80)
     latency_ms = max(LATENCIES_MS)
 

@@ -49,17 +49,28 @@ class Storm(threading.Thread):
                     self._step_clock(fault)
                 elif fault.kind == "fade":
                     self._fade()
-                elif fault.kind in self._store.on_hosts:
+                elif fault.kind in (*self._store.on_hosts, *self._store.links):
                     self._cut_off(fault)
                 elif fault.kind in self._store.weights:
                     self._befall(fault)
                 else:
                     self._strike(fault)
-            while self._undo:
-                self._undo_next()
-            wait_until(lambda: not self._befalling.is_set(), timeout=180, what="the store is as it was")
         except Exception as error:  # pylint: disable=broad-except
             self.error = error
+        self._undo_all()
+
+    def _undo_all(self):
+        """Also after an error, or the clean-up would have to get through the faults."""
+        self._over.set()
+        while self._undo:
+            self._note_error(self._undo_next)
+        self._note_error(lambda: wait_until(lambda: not self._befalling.is_set(), timeout=180, what="the store is as it was"))
+
+    def _note_error(self, step):
+        try:
+            step()
+        except Exception as error:  # pylint: disable=broad-except
+            self.error = self.error or error
 
     def _rest(self, until):
         """Undoes what is due meanwhile; False: it is over."""
@@ -144,7 +155,7 @@ class Storm(threading.Thread):
         def look():
             if run.popen.poll() is not None or time.monotonic() > limit:
                 return 0, lambda: self._join(run.host, slow)
-            if not as_prey([run])[0].holds:
+            if not any(one.holds for one in as_prey([run])):
                 return 50, look
             dark = self._store.begin_blackhole(run.host)
             return 1.5 * run.step.ttl_ms, lambda: self._join(run.host, dark)

@@ -21,7 +21,7 @@ LOSES_DATA = DIES | {"freeze_master", "switch_master"}
 STORE_FAULTS = LOSES_DATA | {"relieve_master", "restart", "freeze_server", "freeze_majority", "full_disk", "crash_server",
                              "crash_pooler", "crash_standby", "terminate_sessions", "promote_standby", "promote_stale_standby"}
 # Those of the contenders of one host.
-NETWORK_FAULTS = {"fade", "cut", "blackhole", "delay", "lose_answers", "lose_scripts"}
+NETWORK_FAULTS = {"fade", "cut", "blackhole", "delay", "far", "narrow", "lose_answers", "lose_scripts"}
 # A klock or a guard is not there to do its part: TARGET is the hold.
 PROCESS_FAULTS = {"kill_klock", "freeze_klock", "freeze_waiter", "kill_waiter", "kill_guard", "freeze_guard", "kill_command",
                   "freeze_command", "term_klock", "freeze_host", "kill_host", "force", "freeze_waiters"}

@@ -59,8 +59,7 @@ std::optional<std::string> Batch::output_path_of(std::string_view item) const {
 }
 
 std::string quoted_item(std::string_view item) {
-  constexpr std::size_t k_longest_shown = 500;
-  return "'" + shortened(masked_urls(item), k_longest_shown) + "'";
+  return "'" + shown_item(item) + "'";
 }
 
 }  // namespace klock

@@ -18,6 +18,8 @@ namespace {
 
 constexpr std::size_t k_spare_descriptors = 64;
 constexpr std::size_t k_descriptors_of_slot = 6;  // for its guard, its variables and its output
+// While the guard gets the two descriptors of each lock anew, it has them twice, and some of released locks.
+constexpr std::size_t k_descriptors_of_lock = 5;
 constexpr Duration k_time_to_release_items = std::chrono::seconds(10);
 
 }  // namespace
@@ -88,15 +90,15 @@ Result<std::unique_ptr<CallGuard>> CallGuard::plan(Run& run, const Batch& batch)
   return guard;
 }
 
-// While the guard gets the descriptors of all locks anew, it has them twice.
 ScheduleLimits CallGuard::limits() const {
   const EachRequest& request = batch_.request;
   const bool has_leases = run_.context().store->capabilities().leases;
   const std::size_t free = most_descriptors_ - std::min(most_descriptors_, k_spare_descriptors);
-  const std::size_t parallel =
-      std::clamp<std::size_t>(free / (k_descriptors_of_slot + (has_leases ? 0 : 4)), 1, request.parallel);
+  const std::size_t parallel = std::clamp<std::size_t>(
+      free / (k_descriptors_of_slot + (has_leases ? 0 : k_descriptors_of_lock)), 1, request.parallel);
   const std::size_t for_locks =
-      has_leases ? SIZE_MAX : (free - std::min(free, parallel * k_descriptors_of_slot)) / 4;
+      has_leases ? SIZE_MAX
+                 : (free - std::min(free, parallel * k_descriptors_of_slot)) / k_descriptors_of_lock;
   // The table also has the failed items whose release is under way.
   const std::size_t most_holds = std::clamp(for_locks, parallel, HoldTable::k_rows / 2);
   return {parallel,
@@ -134,7 +136,7 @@ void CallGuard::finish_items() {
   Claim own = run_.plan.claims.front();
   own.reclaim = false;  // an attached hold lacks the fence
   const auto hold = context.store->attach(own);
-  PipelinedHolds holds(context, batch_.store_access, [](const auto&) {});
+  PipelinedHolds holds(context, batch_.store_access, nullptr);
   const bool has_leases = context.store->capabilities().leases;
   // The first renewal tells the true deadline.
   if (!holds.start(*hold, {.deadline = has_leases ? BootClock::now() + own.ttl / 2 : k_never})) return;

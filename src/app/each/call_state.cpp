@@ -5,7 +5,6 @@
 #include "output/escape.hpp"
 #include "output/message.hpp"
 #include "util/text/unicode.hpp"
-#include "util/text/url_secrets.hpp"
 
 #include <algorithm>
 
@@ -40,7 +39,7 @@ void CallState::add_failure(const Batch& batch, const Schedule& schedule, const 
   failures_.push_back(
       {item, BootClock::now(), result.mark_ms, shortened(cause, k_longest_part), result.output});
   const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
-  const std::string quoted = "'" + part(masked_urls(item)) + "'";
+  const std::string quoted = "'" + part(shown_item(item)) + "'";
   last_failure_ = "the last to fail was " + quoted + ": " + part(cause);
   lines_ =
       with_last_line(lines_, about(batch.request.name, quoted + " has failed: " + part(cause), store, {}));
@@ -58,7 +57,7 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   report.estimate = estimate_;
   for (const Failure& failure : failures_) {
     const std::string_view item = failure.item;
-    report.failures.push_back({masked_urls(item),
+    report.failures.push_back({shown_item(item, k_longest_item),
                                failure.cause,
                                batch.names.lock_of(item).name,
                                batch.round,

@@ -10,6 +10,7 @@
 #include "app/locking/overdue.hpp"
 #include "supervise/terminal.hpp"
 #include "util/exit_status.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/random.hpp"
 #include "util/system_calls.hpp"
 
@@ -63,6 +64,7 @@ class Dispatcher {
   void follow_schedule() {
     for (;;) {
       schedule_.set_stalled(!messages_.empty());
+      schedule_.limit_takes(holds_.request_size());
       const Step step = schedule_.next_step(BootClock::now());
       if (step.kind == Step::Kind::finish && held_.empty()) break;
       perform(step);
@@ -317,7 +319,11 @@ class Dispatcher {
   void on_end(std::string_view item, const ItemResult& result) {
     schedule_.on_end(item, result.end, BootClock::now());
     left_.note_end(item, result.end);
-    if (result.end == ItemEnd::failed) state_.add_failure(batch_, schedule_, store_, item, result);
+    if (result.end != ItemEnd::failed) return;
+    state_.add_failure(batch_, schedule_, store_, item, result);
+    // Each further command would do its work, and then die of SIGPIPE.
+    left_.lacks_reader |= !batch_.output_place() && has_no_reader(STDOUT_FILENO);
+    if (left_.lacks_reader) schedule_.halt();
   }
 
   void on_failed_request(const Error& error) {
@@ -375,7 +381,7 @@ class Dispatcher {
     if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
     // -E 0 says that left items are no news. But work that was done and has no mark will be repeated.
     const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
-                       schedule_.has_most_failures() || !left_.rewritten.empty();
+                       schedule_.has_most_failures() || left_.lacks_reader || !left_.rewritten.empty();
     if (counts.left > 0 && tells) left_.tell(batch_, context_, counts.left, schedule_.has_most_failures());
     return {counts.failed_here > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
   }
@@ -399,8 +405,7 @@ class Dispatcher {
   ProgressLine progress_{context_.say, batch_.request};
   PendingMessages messages_{context_, SIZE_MAX};  // no item starts while there are any
   TaskPool tasks_;
-  PipelinedHolds holds_{context_, batch_.store_access,
-                        [this](const auto& fds) { run_.command->keep_open(fds); }};
+  PipelinedHolds holds_{context_, batch_.store_access, run_.command.get()};
   const Call call_{run_,
                    batch_,
                    context_,

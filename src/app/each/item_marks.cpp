@@ -9,6 +9,15 @@
 namespace klock {
 namespace {
 
+// Calls `request` with the store's markers, a part of `names` and a deadline, for each part.
+template <class Request>
+Status for_markers(const Batch& batch, const Context& context, const std::vector<MarkerName>& names,
+                   Request request) {
+  KLOCK_TRY(store, context.store->markers());
+  return in_parts(batch.store_access, batch.store_access.marks, context, names,
+                  [&](const auto& some, Instant deadline) { return request(*store, some, deadline); });
+}
+
 // Names of markers, each of which belongs to one of several items.
 struct MarkerQuery {
   std::vector<MarkerName> names;
@@ -19,10 +28,14 @@ struct MarkerQuery {
     owners.push_back(owner);
   }
   Result<BriefMarkers> read(const Batch& batch, const Context& context, Interrupt interrupt) const {
-    if (names.empty()) return BriefMarkers();
-    const StoreTurn turn(batch.store_access, context);
-    KLOCK_TRY(store, context.store->markers());
-    return store->read_markers(names, turn.deadline(), interrupt);
+    BriefMarkers all;
+    const auto read_some = [&](MarkerStore& store, const auto& some, Instant deadline) -> Status {
+      KLOCK_TRY(found, store.read_markers(some, deadline, interrupt));
+      std::ranges::move(found, std::back_inserter(all));
+      return {};
+    };
+    KLOCK_CHECK(for_markers(batch, context, names, read_some));
+    return all;
   }
 };
 
@@ -65,17 +78,24 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
   std::vector<LockName> locks;
   for (const std::string_view item : items) locks.push_back(batch.names.lock_of(item));
   locks.push_back(batch.names.batch());
-  const StoreTurn turn(batch.store_access, context);
-  auto states = context.store->inspect_each(locks, turn.deadline(), interrupt);
-  if (!states && states.error().kind == ErrorKind::refused && !batch.request.dry_run) {
+  std::vector<LockState> states;
+  const auto inspect_some = [&](const auto& some, Instant deadline) -> Status {
+    KLOCK_TRY(found, context.store->inspect_each(some, deadline, interrupt));
+    std::ranges::move(found, std::back_inserter(states));
+    return {};
+  };
+  const Status inspected =
+      in_parts(batch.store_access, batch.store_access.locks, context, locks, inspect_some);
+  if (!inspected && inspected.error().kind == ErrorKind::refused && !batch.request.dry_run) {
+    const StoreTurn turn(batch.store_access, context);
     KLOCK_TRY(markers, context.store->markers());
     KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, turn.deadline()));
     return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
-  KLOCK_CHECK(states);
-  const LockState name = std::move(states->back());
-  states->pop_back();
-  return Inspection{{}, *std::move(states), name.pause, name.holders};
+  KLOCK_CHECK(inspected);
+  const LockState name = std::move(states.back());
+  states.pop_back();
+  return Inspection{{}, std::move(states), name.pause, name.holders};
 }
 
 Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt) {
@@ -84,9 +104,9 @@ Status extend_marks(const Batch& batch, const Context& context, const ItemMarks&
   std::vector<MarkerName> names;
   for (const ItemMark& mark : marks)
     if (mark.is_done) names.push_back(*mark.name);
-  const StoreTurn turn(batch.store_access, context);
-  KLOCK_TRY(store, context.store->markers());
-  return names.empty() ? Status() : store->extend_markers(names, keep.value, turn.deadline(), interrupt);
+  return for_markers(batch, context, names, [&](MarkerStore& store, const auto& some, Instant deadline) {
+    return store.extend_markers(some, keep.value, deadline, interrupt);
+  });
 }
 
 // The request holds even if its sender cannot be read.
@@ -208,8 +228,9 @@ Result<std::size_t> clear_marks(const Batch& batch, const Context& context, cons
       stored.push_back(std::move(all.names[k]));
       has_mark[all.owners[k]] = true;
     }
-  if (!stored.empty())
-    KLOCK_CHECK(context.store->facets().markers->clear_markers(stored, context.deadline()));
+  KLOCK_CHECK(for_markers(batch, context, stored, [](MarkerStore& store, const auto& some, Instant deadline) {
+    return store.clear_markers(some, deadline);
+  }));
   return static_cast<std::size_t>(std::ranges::count(has_mark, true));
 }
 
@@ -234,7 +255,7 @@ Status review_failures(const Batch& batch, const Context& context, std::vector<I
       const bool is_own_key = failure.key == batch.round || failure.key.starts_with(batch.round + '@');
       if (mark.is_done && (is_own_key || mark.since_wall_ms + lag_ms >= failure.time_ms)) continue;
       failure.lock = batch.names.lock_of(item).name;
-      failure.item = masked_urls(failure.item);
+      if (has_url_secret(item)) failure.item = shown_item(item);
     }
     failures.push_back(std::move(failure));
   }

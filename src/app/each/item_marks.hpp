@@ -19,7 +19,7 @@ struct ItemMark {
 using ItemMarks = std::vector<ItemMark>;
 std::vector<bool> done_flags(const ItemMarks& marks);
 
-// Takes one request, and finds only the marks that a call may be writing now.
+// Finds only the marks that a call may be writing now.
 Result<ItemMarks> read_new_marks(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt);
 // For the items without such a mark, also finds what a release up to 0.6.0 has stored.
@@ -35,7 +35,7 @@ struct Inspection {
   ItemMarks marks = {};  // one for each item
 };
 
-// Reads the locks, and then the new marks in one request with `drain_request`.
+// Reads the locks, and then the new marks together with `drain_request`.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
 

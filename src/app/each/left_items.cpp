@@ -49,6 +49,10 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
     causes.push_back(refusal->what + like(refused));
     hint = refusal->hint.text;
   }
+  if (lacks_reader) {
+    causes.emplace_back("the standard output has no reader any more");
+    hint = "keep the output in a file with >>, and start klock each again";
+  }
   if (has_most_failures) {
     causes.push_back("--max-failures " + std::to_string(*batch.request.max_failures) + " is reached");
     hint = "fix what has failed, and start klock each again";

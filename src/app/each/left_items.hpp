@@ -17,6 +17,7 @@ struct LeftItems {
   std::size_t refused = 0;
   std::optional<Pause> pause;
   std::optional<ProcessInfo> drained_by;
+  bool lacks_reader = false;  // of the standard output, when an item has failed
 };
 
 }  // namespace klock

@@ -3,6 +3,7 @@
 
 #include "util/text/digest.hpp"
 #include "util/text/percent.hpp"
+#include "util/text/unicode.hpp"
 #include "util/text/url_secrets.hpp"
 
 namespace klock {
@@ -22,7 +23,8 @@ std::string cut_with_digest(std::string name, std::string_view shown, std::strin
   return name.append(encoded, 0, size) + '~' + sha256_hex(text).substr(0, k_item_digest_size);
 }
 
-// The item without what xargs and make ignore at its start.
+}  // namespace
+
 std::string_view bare_item(std::string_view item, bool keeps_spaces) {
   if (const std::size_t first = item.find_first_not_of(' '); !keeps_spaces && first != item.npos)
     item.remove_prefix(first);
@@ -31,10 +33,15 @@ std::string_view bare_item(std::string_view item, bool keeps_spaces) {
   return item;
 }
 
-}  // namespace
-
 std::string identity_of(std::string_view item, bool keeps_spaces) {
   return without_url_password(bare_item(item, keeps_spaces));
+}
+
+std::string shown_item(std::string_view item, std::size_t longest) {
+  constexpr std::size_t k_shown_digits = 8;
+  const std::string masked = masked_urls(item);
+  return shortened(masked, longest) +
+         (masked == item ? "" : '~' + sha256_hex(identity_of(item, false)).substr(0, k_shown_digits));
 }
 
 Result<ItemNames> ItemNames::make(const std::string& prefix, const std::string& name, bool keeps_spaces) {

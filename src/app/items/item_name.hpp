@@ -10,9 +10,13 @@
 
 namespace klock {
 
-// Two items are the same if this text is: the item without leading spaces, a leading ./ and the password of a
-// URL. `keeps_spaces` is for a list with -0.
+// The item without leading spaces and a leading ./. `keeps_spaces` is for a list with -0.
+std::string_view bare_item(std::string_view item, bool keeps_spaces);
+// Two items are the same if this text is: bare_item() without the password of a URL.
 std::string identity_of(std::string_view item, bool keeps_spaces);
+// For people: the item without the secrets of a URL, shortened to about `longest` bytes. If something is
+// masked, the start of the digest in the name of its lock follows.
+std::string shown_item(std::string_view item, std::size_t longest = 500);
 
 class ItemNames {
  public:

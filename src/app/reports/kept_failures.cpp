@@ -30,7 +30,7 @@ Result<std::string> next_kept_text(const Context& context, const LockName& batch
   failures.insert(failures.end(), own->failures.begin(), own->failures.end());
   if (end.review) KLOCK_CHECK(end.review(failures, stored.now_ms));
   KLOCK_CHECK(drop_marked_failures(context, {{&batch, &failures}}, interrupt));
-  const BatchReport next = kept_report(kept, *own, end.has_succeeded, std::move(failures));
+  const BatchReport next = kept_report(kept, *own, std::move(failures));
   return end.has_succeeded && !next.is_kept ? std::string() : report_text(next, batch, 0);
 }
 

@@ -14,6 +14,9 @@ namespace {
 
 constexpr std::size_t k_items_in_status = 5;
 constexpr std::size_t k_cells_in_status = 20;
+// The store does not hear of a start. But a call gives a lock back if its item has not started within a
+// second.
+constexpr Milliseconds k_surely_started(1500);
 
 std::string counts_line(const BatchStatus& batch, bool has_bar) {
   const BatchCounts& counts = *batch.counts;
@@ -31,6 +34,9 @@ std::vector<std::string> running_lines(const std::string& name, const std::vecto
       running.push_back(&state);
   std::ranges::stable_sort(running, std::ranges::greater(),
                            [](const LockState* state) { return state->holders.front().held; });
+  const std::size_t taken = std::erase_if(running, [](const LockState* state) {
+    return state->holders.front().held.value_or(k_surely_started) < k_surely_started;
+  });
   std::vector<std::string> lines;
   for (const LockState* state : std::span(running).first(std::min(running.size(), k_items_in_status))) {
     const Holder& holder = state->holders.front();
@@ -41,6 +47,7 @@ std::vector<std::string> running_lines(const std::string& name, const std::vecto
   }
   if (running.size() > lines.size())
     lines.push_back("and " + std::to_string(running.size() - lines.size()) + " more running");
+  if (taken > 0) lines.push_back(std::to_string(taken) + " taken in the last second or two");
   return lines;
 }
 

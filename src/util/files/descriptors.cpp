@@ -3,6 +3,8 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -74,6 +76,12 @@ std::optional<int> standard_descriptor(std::string_view path) {
   if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
   if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;
   return std::nullopt;
+}
+
+bool has_no_reader(int fd) {
+  struct stat info {};
+  pollfd end{fd, 0, 0};
+  return fstat(fd, &info) == 0 && (S_ISFIFO(info.st_mode) || S_ISSOCK(info.st_mode)) && poll(&end, 1, 0) == 1;
 }
 
 void close_descriptors_of_klock(const std::vector<int>& kept) {

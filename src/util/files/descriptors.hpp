@@ -21,6 +21,9 @@ Fd above_stdio(Fd fd);
 // socket cannot be opened at all.
 std::optional<int> standard_descriptor(std::string_view path);
 
+// Whether `fd` is a pipe or a socket whose other end is closed. Does not block.
+bool has_no_reader(int fd);
+
 // Closes every close-on-exec descriptor except `kept`. Those are the ones that the klock process has opened;
 // in a forked child they would keep klock's connection to the store open after klock's death. Inherited
 // descriptors stay open, except that without /proc those from 1024 on are closed too.

@@ -127,7 +127,7 @@ def test_the_failure_of_a_version_ends_with_the_mark_of_that_version(on_local, t
 
 
 def test_a_report_has_no_word_of_a_command_that_cannot_be_started(on_local):
-    assert each.run(on_local, "a", "./secret-{}").status == 123
+    assert each.run(on_local, "a", "--", "./secret-{}").status == 123
     assert failed_items(on_local) == ["a"] and "secret" not in on_local.run("jobs", "--json").out
 
 

@@ -91,3 +91,10 @@ def test_the_log_has_only_the_failed_item_but_the_audit_file_and_the_statistics_
     audited = [json.loads(line) for line in pathlib.Path(anywhere.directory, "audit").read_text().splitlines()]
     assert sorted(one["name"] for one in audited if one["event"] == "released") == ["n", "n:a", "n:b", "n:c"]
     assert re.search(r'^klock_events_total{.*group="g".*"acquired"} 4$', anywhere.run("stats", "--prometheus").out, re.M)
+
+
+@three_kinds
+def test_status_calls_no_item_running_that_is_only_taken(anywhere):
+    call = each.start(anywhere, range(100_000), "--no-sync", "sleep", "0.002", "0e{}")
+    wait_until(lambda: "taken in the last" in anywhere.run("status", "n").out, timeout=20, what="status shows the items")
+    assert all(anywhere.run("status", "n").out.count("running") <= 1 for _ in range(20)) and call.status is None

@@ -97,3 +97,14 @@ def test_the_progress_is_redrawn_in_place(on_local):
         screen.wait_for(r"\Aklock: n: 1 done, 1 running")
         on_local.let("b")
         assert screen.wait_end() == 0
+
+
+@three_kinds
+@pytest.mark.parametrize("words, status, started", [(["-c", "echo $1 >>ran; echo $1"], 123, 1), (["-c", "echo $1 >>ran"], 0, 5),
+                                                    (["--output", "log", "-c", "echo $1 >>ran; test $1 != 1"], 123, 5)])
+def test_without_a_reader_of_its_output_the_first_failure_ends_the_call(anywhere, words, status, started):
+    reader, writer = os.pipe()
+    os.close(reader)
+    call = each.run(anywhere, range(5), *words, stdout=open(writer, "wb"))
+    assert (call.status, len(pathlib.Path(anywhere.directory, "ran").read_text().split())) == (status, started)
+    assert ("4 items are left: the standard output has no reader" in call.err) == (started == 1)

@@ -87,6 +87,11 @@ def test_an_endless_list_is_refused(on_local, source, limit_kib, cause):
     assert done.wait(60) == 65 and cause in done.err
 
 
+def test_a_list_whose_items_do_not_fit_into_the_memory_gives_65(on_local):
+    done = on_local.start_program("sh", "-c", f"seq 5000000 >list; ulimit -v 200000; {on_local.path} each n true <list")
+    assert done.wait(60) == 65 and "does not fit" in done.err
+
+
 @pytest.mark.deep
 def test_a_call_on_a_terminal_says_that_it_is_still_reading_its_list(on_local):
     line = f"{{ echo a; until test -e go; do sleep 0.1; done; }} | {on_local.path} each n echo item"

@@ -100,3 +100,24 @@ def test_only_a_batch_has_items_and_a_paused_lock_keeps_its_name(anywhere):
     assert anywhere.run("pause", "--key", anywhere.env.get("KLOCK_PREFIX", "klock:") + "n:eu,us", "n:eu,us", "--for", "1h").status == 0
     (state,) = json.loads(anywhere.run("status", "--json", "n:eu,us").out)
     assert state["name"] == "n:eu,us" and state["paused"]
+
+
+@three_kinds
+def test_two_urls_that_differ_only_in_their_password_are_refused(anywhere):
+    for urls in ["https://api:one@host/a", "https://api:two@host/a"], ["pg://host/a?password=one", "pg://host/a?password=two"]:
+        for words in ["echo"], ["--dry-run"]:
+            done = each.run(anywhere, ["a", *urls], *words)
+            assert (done.status, done.out) == (65, "") and "line 3" in done.err and "host/a" not in done.err
+    near = ["https://api:one@host/a", " https://api:one@host/a", "https://bob:two@host/a", "https://api:two@host/b"]
+    assert each.run(anywhere, near, "echo").out.splitlines() == [near[0], *near[2:]]
+
+
+@three_kinds
+def test_failed_urls_that_are_masked_alike_are_shown_with_their_digests(anywhere):
+    urls = [f"https://host/orders?page={number}" for number in (1, 2)]
+    done = each.run(anywhere, urls, "false")
+    failures = json.loads(anywhere.run("jobs", "--json", "n").out)[0]["batch"]["failures"]
+    locks = [item["name"] for item in json.loads(each.run(anywhere, urls, "--dry-run", "--json").out)]
+    shown = {"https://host/orders?***~" + lock.split("~")[1][:8] for lock in locks}
+    assert {failure["item"] for failure in failures} == shown and len(shown) == 2
+    assert all(f"'{item}' has failed" in done.err for item in shown)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A failed item keeps its job failed until it is dealt with, and --drain gives 0 only after the calls' end."""
+import json
 import pathlib
 import signal
 
@@ -139,3 +140,10 @@ def test_a_drain_outlasts_the_removal_of_the_lock_files(on_local, local_director
     wait_until(lambda: list(local_directory.glob("*drain*")), what="the repeated request")
     on_local.let("a")
     assert (waiting.wait(20), call.wait(), call.out) == (0, 75, "a\n")
+
+
+@three_kinds
+def test_no_more_items_count_as_failed_than_are_not_done(anywhere):
+    assert [each.run(anywhere, range(150), "--no-sync", *words).status for words in (["false"], ["test", "{}", "!=", "7"])] == [123] * 2
+    batch = json.loads(anywhere.run("jobs", "--json", "n").out)[0]["batch"]
+    assert (batch["done"], batch["failed"]) == (149, 1)

@@ -264,6 +264,22 @@ class CountingProxy(Proxy):
             target.shutdown(socket.SHUT_WR)
 
 
+class NarrowProxy(Proxy):
+    """Passes so many bytes of requests a second on each connection, and counts them."""
+
+    def __init__(self, server, rate):
+        self._rate, self.sent = rate, 0
+        super().__init__(server)
+
+    def _pump(self, source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(self._rate // 20):
+                time.sleep(len(data) / self._rate)
+                self.sent += len(data)
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+
 class PausingProxy(Proxy):
     """Holds back each request that contains `words` until `go_on` is set. By default that is a script for Redis.
     The first `passing` such requests are not held."""

@@ -56,7 +56,9 @@ TEST(ItemList, WithNullItemsKeepEveryOtherByte) {
 }
 
 TEST(ItemList, OfSeveralSpellingsOfAnItemTheFirstStaysAsItIsListed) {
-  EXPECT_EQ(*split_list("  7\n7\n./a\na\nx://u:1@h\nx://u:2@h\n", false), (Items{"  7", "./a", "x://u:1@h"}));
+  EXPECT_EQ(*split_list("  7\n7\n./a\na\nx://u:1@h\n x://u:1@h\n", false),
+            (Items{"  7", "./a", "x://u:1@h"}));
+  EXPECT_EQ(split_list("x://u:1@h\nx://u:2@h\n", false).error().kind, ErrorKind::bad_input);
   EXPECT_EQ(*split_list(" 7\0./7\0"
                         "7\0"sv,
                         true),

@@ -209,9 +209,7 @@ TEST(BatchStatus, ALastReportCountsUntilTheNextSuccessAndOnlyBesideItsRecord) {
 BatchReport kept_after(const std::optional<BatchReport>& kept, const BatchReport& call) {
   std::vector<ItemFailure> failures = kept.value_or(BatchReport()).failures;
   failures.insert(failures.end(), call.failures.begin(), call.failures.end());
-  return parse_report(report_text(kept_report(kept, call, call.failed == 0, failures), batch_n(), 0),
-                      batch_n())
-      .value();
+  return parse_report(report_text(kept_report(kept, call, failures), batch_n(), 0), batch_n()).value();
 }
 
 TEST(BatchStatus, KeptFailuresOfSeveralHostsAndKeysOutlastASuccessUntilTheyHaveMarks) {
@@ -231,9 +229,9 @@ TEST(BatchStatus, UnlistedFailuresEndOnlyWithASuccessOfAsManyItemsThatLeavesNoFa
   const BatchReport kept = kept_after(kept_after({}, call), report_with(9, 0, "b"));
   EXPECT_EQ(kept.dropped(), 149U);
   EXPECT_EQ(kept_after(kept, report_with(500, 500)).dropped(), 149U);
-  EXPECT_EQ(kept_report(kept, report_with(149, 149), true, {}).dropped(), 149U);
-  EXPECT_EQ(kept_report(kept, report_with(150, 149), false, {}).dropped(), 149U);
-  EXPECT_FALSE(kept_report(kept, report_with(150, 150), true, {}).is_kept);
+  EXPECT_EQ(kept_report(kept, report_with(149, 149), {}).dropped(), 149U);
+  EXPECT_EQ(kept_report(kept, report_with(150, 149), {}).dropped(), 1U);
+  EXPECT_FALSE(kept_report(kept, report_with(150, 150), {}).is_kept);
 }
 
 TEST(BatchReport, KeptFailuresWithTheLongestKeysAreCountedIfTheyDoNotFit) {

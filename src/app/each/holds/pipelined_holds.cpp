@@ -16,8 +16,6 @@ constexpr Duration k_file_check_interval = Milliseconds(100);
 // Nothing is left to stop, and most such holds are released after the next flush.
 constexpr Duration k_check_interval_after_end = Milliseconds(1500);
 constexpr Duration k_time_to_settle = Milliseconds(20);
-// A round has to fit into the time of one renewal.
-constexpr std::size_t k_most_of_a_kind = 2000;
 
 }  // namespace
 
@@ -37,9 +35,8 @@ struct PipelinedHolds::Round {
   std::vector<std::unique_ptr<Acquisition>> attempts = {};
 };
 
-PipelinedHolds::PipelinedHolds(const Context& context, StoreAccess& access,
-                               std::function<void(const std::vector<int>&)> on_descriptors)
-    : context_(context), access_(access), on_descriptors_(std::move(on_descriptors)) {
+PipelinedHolds::PipelinedHolds(const Context& context, StoreAccess& access, const GuardedCommand* guard)
+    : context_(context), access_(access), guard_(guard) {
   tries_.set_stop_margin(kill_after_within_lease(context.settings));
 }
 
@@ -211,27 +208,51 @@ void PipelinedHolds::lose(HoldId id, Entry& entry, Lost lost) {
   if (!entry.is_settled && !entry.end) tell(id, std::move(lost));
 }
 
-void PipelinedHolds::perform_round(Instant now) {
+Instant PipelinedHolds::end_of_request(Instant now) const {
   const Entry& call = entries_.at(k_hold_of_call);
   const bool has_lease = !call.is_lost && call.lease.deadline != k_never && now < call.lease.deadline;
-  Round round{now, has_lease ? tries_.end_of_try(now, call.lease.deadline) : context_.deadline(),
-              Interrupt{interrupted_.get()}, !has_leases_};
+  return has_lease ? tries_.end_of_try(now, call.lease.deadline) : context_.deadline();
+}
+
+// A large request may run out of time, which must not cost the call its lease. If the renewal fails, the rest
+// gets no new time.
+void PipelinedHolds::renew_call_first(Round& round) {
+  if (round.checks.empty() || round.checks.front() != std::pair(k_hold_of_call, Hold::Extend::yes)) return;
+  round.checks.erase(round.checks.begin());
+  entries_.at(k_hold_of_call).hold->announce_check(Hold::Extend::yes);
+  check(round, k_hold_of_call, Hold::Extend::yes);
+  if (!round.has_failed) round.deadline = end_of_request(round.begun = BootClock::now());
+}
+
+void PipelinedHolds::perform_round(Instant now) {
+  Round round{now, end_of_request(now), Interrupt{interrupted_.get()}, !has_leases_};
+  round.checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
+  if (round.checks_all) choose_checks(round);
+  const std::size_t count =
+      std::max({round.checks.size(), take_ ? take_->claims.size() : 0,
+                std::min(std::max(releases_.size(), late_markers_.size()), size_.get())});
+  if (has_leases_ && count > RequestSize::k_few) renew_call_first(round);
+  const bool tells_of_size = has_leases_ && !round.has_failed;
   announce(round);
   for (const auto& [id, extend] : round.checks) check(round, id, extend);
   std::optional<Result<std::vector<Taken>>> taken;
   if (take_) taken = finish_take(round);
-  if (taken && !has_leases_) show_descriptors();
+  if (taken && *taken && !has_leases_) show_new_descriptors(**taken);
   if (taken) std::exchange(take_, {})->result.set_value(*std::move(taken));
   for (const HoldId id : round.releases) finish_release(round, id);
   if (round.has_marked) context_.store->facets().markers->flush_markers();
   add_late_markers(round);
+  if (tells_of_size)
+    size_.note(count, BootClock::now() - round.begun, round.deadline - round.begun, round.has_failed);
+  published_size_ = size_.get();
   publish_news();
 
   const Instant rested = KeptConnection(*context_.store).end_round(false, round.deadline, round.interrupt);
   const Instant end = BootClock::now();
   has_failed_ = round.has_failed;
+  const Entry& call = entries_.at(k_hold_of_call);
   if (has_failed_)
-    not_before_ = std::min(end + pauses_.next(), has_lease ? call.lease.deadline : k_never);
+    not_before_ = std::min(end + pauses_.next(), call.is_lost ? k_never : call.lease.deadline);
   else
     pauses_.restart();
   if (!round.checks_all) return;
@@ -244,12 +265,12 @@ void PipelinedHolds::perform_round(Instant now) {
 // The more holds there are, the less often each is checked, so that the checks leave time for the work.
 Duration PipelinedHolds::check_interval() const {
   return (has_leases_ ? k_check_interval : k_file_check_interval) *
-         static_cast<int>(1 + entries_.size() / k_most_of_a_kind);
+         static_cast<int>(1 + entries_.size() / std::max(size_.get(), 4 * RequestSize::k_few));
 }
 
 // Renewals that are due soon come early, so that they share a round. If a round cannot take all that is due,
 // the call's own hold comes first, then the renewals, and then the checks that have waited longest.
-void PipelinedHolds::announce_checks(Round& round) {
+void PipelinedHolds::choose_checks(Round& round) {
   const Instant now = round.begun;
   next_renewal_ = k_never;
   std::vector<std::tuple<bool, bool, Instant, HoldId>> due;
@@ -264,19 +285,16 @@ void PipelinedHolds::announce_checks(Round& round) {
       due.emplace_back(is_item, !renews, renews ? entry.renew_at : entry.check_from, id);
   }
   std::ranges::sort(due);
-  round.has_more_checks = due.size() > k_most_of_a_kind;
-  due.resize(std::min(due.size(), k_most_of_a_kind));
-  for (const auto& [is_item, only_confirms, since, id] : due) {
+  round.has_more_checks = due.size() > size_.get();
+  due.resize(std::min(due.size(), size_.get()));
+  for (const auto& [is_item, only_confirms, since, id] : due)
     round.checks.emplace_back(id, only_confirms && has_leases_ ? Hold::Extend::no : Hold::Extend::yes);
-    entries_.at(id).hold->announce_check(round.checks.back().second);
-  }
 }
 
 void PipelinedHolds::announce(Round& round) {
   const Instant now = round.begun;
-  round.checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
-  if (round.checks_all) announce_checks(round);
-  for (; !releases_.empty() && round.releases.size() < k_most_of_a_kind; releases_.pop_front()) {
+  for (const auto& [id, extend] : round.checks) entries_.at(id).hold->announce_check(extend);
+  for (; !releases_.empty() && round.releases.size() < size_.get(); releases_.pop_front()) {
     Entry& entry = entries_.at(round.releases.emplace_back(releases_.front()));
     entry.is_lost |= now >= entry.lease.deadline;
     if (entry.is_lost) entry.end = HoldEnd{EventKind::lost, entry.end->reason};
@@ -368,7 +386,7 @@ Result<std::vector<PipelinedHolds::Taken>> PipelinedHolds::finish_take(Round& ro
 
 void PipelinedHolds::add_late_markers(Round& round) {
   if (late_markers_.empty()) return;
-  const auto some = std::span(late_markers_).first(std::min(late_markers_.size(), k_most_of_a_kind));
+  const auto some = std::span(late_markers_).first(std::min(late_markers_.size(), size_.get()));
   std::vector<NewMarker> markers;
   for (const auto& [id, claim, note] : some) markers.push_back({claim, note});
   const Status added =
@@ -380,11 +398,21 @@ void PipelinedHolds::add_late_markers(Round& round) {
   late_markers_.erase(late_markers_.begin(), late_markers_.begin() + std::ssize(some));
 }
 
-void PipelinedHolds::show_descriptors() const {
+void PipelinedHolds::show_descriptors() {
   std::vector<int> descriptors;
   for (const auto& [id, entry] : entries_)
     std::ranges::copy(entry.hold->descriptors(), std::back_inserter(descriptors));
-  on_descriptors_(descriptors);
+  shown_ = entries_.size();
+  if (guard_ != nullptr) guard_->keep_open(descriptors);
+}
+
+// A thousand holds may be waiting for a flush, and sending them all after each take would slow the call down.
+void PipelinedHolds::show_new_descriptors(const std::vector<Taken>& taken) {
+  shown_ += taken.size();
+  if (4 * shown_ > 5 * entries_.size()) return show_descriptors();
+  std::vector<int> descriptors;
+  for (const Taken& one : taken) std::ranges::copy(one.descriptors, std::back_inserter(descriptors));
+  guard_->keep_open_too(descriptors);
 }
 
 }  // namespace klock

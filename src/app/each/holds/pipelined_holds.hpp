@@ -6,9 +6,11 @@
 #include "app/each/holds/store_turn.hpp"
 #include "app/locking/lock_set.hpp"
 #include "lease/renewer.hpp"
+#include "supervise/guarded_command.hpp"
 #include "util/backoff.hpp"
 #include "util/threads/thread.hpp"
 
+#include <atomic>
 #include <deque>
 #include <future>
 #include <map>
@@ -45,9 +47,8 @@ struct HoldNews {
 // Any thread may call these functions. Only take() and stop() block.
 class PipelinedHolds {
  public:
-  // `on_descriptors` gets Hold::descriptors() of all holds, in the thread, whenever they may have changed.
-  PipelinedHolds(const Context& context, StoreAccess& access,
-                 std::function<void(const std::vector<int>&)> on_descriptors);
+  // `guard` may be nullptr. It gets the descriptors of all holds, and keeps at most a quarter more.
+  PipelinedHolds(const Context& context, StoreAccess& access, const GuardedCommand* guard);
   ~PipelinedHolds() { stop(); }
 
   // Begins to keep the call's own hold, which must outlive this object. Errors: system.
@@ -76,10 +77,15 @@ class PipelinedHolds {
   // Answers all calls of those two functions so far, without waiting for the store.
   void give_up();
 
+  // How many claims take() should get at most. A round has so many of each kind of request.
+  std::size_t request_size() const { return published_size_; }
+
   int fd() const { return has_news_.get(); }  // readable while take_news() has something
   std::vector<HoldNews> take_news();
 
  private:
+  static constexpr std::size_t k_most_of_a_kind = 2000;
+
   struct Entry {
     std::unique_ptr<Hold> owned;
     Hold* hold = owned.get();
@@ -111,21 +117,25 @@ class PipelinedHolds {
   void lose(HoldId id, Entry& entry, Lost lost);
   void perform_round(Instant now);
   Duration check_interval() const;
-  void announce_checks(Round& round);
+  Instant end_of_request(Instant now) const;
+  void choose_checks(Round& round);
+  void renew_call_first(Round& round);
   void announce(Round& round);
   void check(Round& round, HoldId id, Hold::Extend extend);
   void finish_release(Round& round, HoldId id);
   Result<std::vector<Taken>> finish_take(Round& round);
   void add_late_markers(Round& round);
-  void show_descriptors() const;
+  void show_descriptors();
+  void show_new_descriptors(const std::vector<Taken>& taken);
 
   const Context& context_;
   StoreAccess& access_;
-  const std::function<void(const std::vector<int>&)> on_descriptors_;
+  const GuardedCommand* const guard_;
   const Duration ttl_ = context_.settings.ttl.value;
   const bool has_leases_ = context_.store->capabilities().leases;
   Fd has_requests_, has_news_, interrupted_;
 
+  std::atomic<std::size_t> published_size_ = k_most_of_a_kind;
   Mutex mutex_;
   std::vector<std::function<void()>> requests_ KLOCK_GUARDED_BY(mutex_);
   bool is_woken_ KLOCK_GUARDED_BY(mutex_) = false;
@@ -138,8 +148,10 @@ class PipelinedHolds {
   std::optional<Take> take_;
   std::vector<HoldNews> round_news_;
   RenewalTries tries_{ttl_};
+  RequestSize size_{k_most_of_a_kind, k_most_of_a_kind};
   Backoff pauses_{Milliseconds(20), k_longest_renewal_pause};
   Instant next_check_{}, next_renewal_{}, not_before_{};
+  std::size_t shown_ = 0;    // the guard has the descriptors of so many holds
   bool has_failed_ = false;  // the last round
   bool is_stopped_ = false;
 

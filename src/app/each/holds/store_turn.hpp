@@ -3,6 +3,7 @@
 #pragma once
 
 #include "app/context.hpp"
+#include "app/each/holds/request_size.hpp"
 
 #include <mutex>
 
@@ -10,8 +11,9 @@ namespace klock {
 
 struct StoreAccess {
   std::mutex store;
-  std::mutex line;                             // its owner is next, or a busy thread could take all turns
-  Duration longest_request = Duration::max();  // a request that hangs keeps the leases from being renewed
+  std::mutex line;                                // its owner is next, or a busy thread could take all turns
+  Duration longest_request = Duration::max();     // a request that hangs keeps the leases from being renewed
+  RequestSize marks{256, 4096}, locks{64, 4096};  // for requests about those; only during a turn
 };
 
 // Blocks until no other thread has its turn. Never wait for a file during a turn.
@@ -29,5 +31,22 @@ class StoreTurn {
   const Duration time_;
   std::unique_lock<std::mutex> turn_;
 };
+
+// Calls `request` with one part of `all` after another and a deadline, each in a turn of its own, until a
+// call fails. `size` is a member of `access`.
+template <class Element, class Request>
+Status in_parts(StoreAccess& access, RequestSize& size, const Context& context,
+                const std::vector<Element>& all, Request request) {
+  for (auto next = all.begin(); next != all.end();) {
+    const StoreTurn turn(access, context);
+    const auto end = next + std::min(all.end() - next, static_cast<std::ptrdiff_t>(size.get()));
+    const std::vector<Element> part(std::exchange(next, end), end);
+    const Instant begun = BootClock::now(), deadline = turn.deadline();
+    const Status done = request(part, deadline);
+    size.note(part.size(), BootClock::now() - begun, deadline - begun, !done);
+    KLOCK_CHECK(done);
+  }
+  return {};
+}
 
 }  // namespace klock

@@ -5,6 +5,7 @@
 #include "util/interrupt.hpp"
 
 #include <poll.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -15,6 +16,8 @@ namespace {
 
 constexpr char k_split_hint[] = "split it, and run klock each for every part";
 constexpr std::size_t k_bytes_per_read = std::size_t{64} << 10;
+// An item has a view here and one in the schedule, and a few bytes of state.
+constexpr std::size_t k_bytes_per_item = 2 * sizeof(std::string_view) + 8;
 constexpr Duration k_slow_list = std::chrono::seconds(5);
 
 Status check_lines(std::string_view text) {
@@ -42,16 +45,16 @@ class SeenItems {
   SeenItems(const Items& items, std::size_t most, bool null)
       : items_(items), null_(null), slots_(most + most / 2 + 1) {}
 
-  // Whether no item has the identity of `item`. If so, the caller must append it to the list.
-  bool is_new(std::string_view item) {
+  // The item that has the identity of `item`. If there is none, the caller must append `item` to the list.
+  std::optional<std::string_view> find(std::string_view item) {
     const std::string identity = identity_of(item, null_);
     const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(identity));
     std::size_t at = hash % slots_.size();
     for (; slots_[at].place != 0; at = (at + 1) % slots_.size())
       if (slots_[at].hash == hash && identity_of(items_[slots_[at].place - 1], null_) == identity)
-        return false;
+        return items_[slots_[at].place - 1];
     slots_[at] = {hash, static_cast<std::uint32_t>(items_.size() + 1)};
-    return true;
+    return std::nullopt;
   }
 
  private:
@@ -64,10 +67,21 @@ class SeenItems {
   std::vector<Slot> slots_;
 };
 
+Unexpected<Error> lack_of_memory() {
+  return failure(ErrorKind::bad_input, "the list does not fit into the memory", k_split_hint);
+}
+
+// A container that cannot grow ends the process, so we ask for the memory beforehand.
+Status check_memory(std::size_t bytes) {
+  void* const trial = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (trial == MAP_FAILED) return lack_of_memory();
+  munmap(trial, bytes);
+  return {};
+}
+
 Status make_room(ListText& text, std::size_t room) {
   void* const moved = std::realloc(text.bytes.get(), room);
-  if (moved == nullptr)
-    return failure(ErrorKind::bad_input, "the list does not fit into the memory", k_split_hint);
+  if (moved == nullptr) return lack_of_memory();
   static_cast<void>(text.bytes.release());
   text.bytes.reset(static_cast<char*>(moved));
   return {};
@@ -103,23 +117,31 @@ Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_sl
   return text;
 }
 
-Result<Items> split_list(std::string_view text, bool null) {
+Result<Items> split_list(std::string_view text, bool null, std::size_t more_per_item) {
   if (!null) KLOCK_CHECK(check_lines(text));
   Items items;
   const auto ends = static_cast<std::size_t>(std::ranges::count(text, null ? '\0' : '\n'));
-  items.reserve(std::min(ends, k_most_list_items) + 1);
+  const std::size_t most = std::min(ends, k_most_list_items) + 1;
+  KLOCK_CHECK(check_memory(most * (k_bytes_per_item + more_per_item)));
+  items.reserve(most);
   SeenItems seen(items, items.capacity(), null);
   for (std::size_t at = 0, number = 1; at < text.size(); ++number) {
     std::string_view item = text.substr(at, text.find(null ? '\0' : '\n', at) - at);
     at += item.size() + 1;
+    const auto place = [&] { return (null ? "item " : "line ") + std::to_string(number) + " of the list"; };
     const bool is_cut = item.size() >= 2 * k_longest_item;  // by read_list(), perhaps
     if (!null) item = item_of_line(item);
     if (item.size() > k_longest_item || is_cut)
+      return failure(ErrorKind::bad_input, place() + " is longer than 100 KiB",
+                     null ? "with -0, each item must end with NUL" : "each line is one item");
+    if (item.find_first_not_of(null ? "" : " \t") == item.npos) continue;
+    if (const auto earlier = seen.find(item)) {
+      if (*earlier == item || bare_item(*earlier, null) == bare_item(item, null)) continue;
       return failure(
           ErrorKind::bad_input,
-          (null ? "item " : "line ") + std::to_string(number) + " of the list is longer than 100 KiB",
-          null ? "with -0, each item must end with NUL" : "each line is one item");
-    if (item.find_first_not_of(null ? "" : " \t") == item.npos || !seen.is_new(item)) continue;
+          place() + " differs from an earlier one only in the password of its URL, so both would be one item",
+          "list a name for each, and let the command look up its URL");
+    }
     if (items.size() == k_most_list_items)
       return failure(ErrorKind::bad_input, "the list has more than 10,000,000 items", k_split_hint);
     items.push_back(item);

@@ -67,7 +67,7 @@ std::size_t Schedule::wanted_locks() const {
   if (ready_.size() >= needed + (ahead + 1) / 2) return 0;
   const std::size_t held = running() + ready_.size() + returning_;
   return std::min({needed + ahead - ready_.size(), limits_.most_holds - std::min(held, limits_.most_holds),
-                   k_items_per_request});
+                   most_in_take_});
 }
 
 Schedule::Step Schedule::next_step_of_work(Instant now) const {

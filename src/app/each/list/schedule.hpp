@@ -139,6 +139,7 @@ class Schedule {
   void put_off_next_pass(Instant until) { next_pass_ = std::max(next_pass_, until); }
   void inspect_all_items() { inspects_all_ = true; }               // even if the call is alone
   void set_stalled(bool is_stalled) { is_stalled_ = is_stalled; }  // nothing starts meanwhile
+  void limit_takes(std::size_t items) { most_in_take_ = std::min(items, k_items_per_request); }
   void end_with_this_pass() { is_last_pass_ = true; }
   // Nothing further starts; `finish` comes when the running items have ended.
   void halt();
@@ -179,6 +180,7 @@ class Schedule {
   Items passed_over_;
   Items asked_;                     // by the take that is under way
   std::size_t held_with_take_ = 0;  // for so many commands the call has wanted locks
+  std::size_t most_in_take_ = k_items_per_request;
   std::deque<TimedItem> ready_;
   std::deque<TimedItem> unmarked_;  // the oldest still has no mark
   Items returned_;                  // not yet in `queue_` again

@@ -36,6 +36,7 @@ struct Free {
   void operator()(BIO* bio) const { BIO_free(bio); }
   void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
   void operator()(X509* certificate) const { X509_free(certificate); }
+  void operator()(X509_STORE_CTX* verification) const { X509_STORE_CTX_free(verification); }
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
 template <class T>
@@ -93,17 +94,27 @@ struct ContextParts {
   std::vector<std::string> bundles = {};  // of which the first that can be loaded counts; empty once tried
 };
 
+// OpenSSL allows one verification for each X509_STORE_CTX, so this trial has its own.
+bool would_verify(X509_STORE_CTX* verification) {
+  const Owned<X509_STORE_CTX> trial(X509_STORE_CTX_new());
+  return trial != nullptr &&
+         X509_STORE_CTX_init(trial.get(), X509_STORE_CTX_get0_store(verification),
+                             X509_STORE_CTX_get0_cert(verification),
+                             X509_STORE_CTX_get0_untrusted(verification)) == 1 &&
+         X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(trial.get()),
+                                X509_STORE_CTX_get0_param(verification)) == 1 &&
+         X509_verify_cert(trial.get()) == 1;
+}
+
 int verify_with_bundle(X509_STORE_CTX* verification, void* context_parts) noexcept {
-  if (X509_verify_cert(verification) == 1) return 1;
   ContextParts& parts = *static_cast<ContextParts*>(context_parts);
-  {
-    const Locked locked(parts.mutex);
+  Locked locked(parts.mutex);
+  if (!parts.bundles.empty() && !would_verify(verification)) {
     for (const std::string& path : std::exchange(parts.bundles, {}))
       if (SSL_CTX_load_verify_file(parts.context.get(), path.c_str()) == 1) break;
+    ERR_clear_error();
   }
-  ERR_clear_error();
-  X509_STORE_CTX_set0_verified_chain(verification, nullptr);
-  X509_STORE_CTX_set_error(verification, X509_V_OK);
+  locked.unlock();
   return X509_verify_cert(verification) == 1 ? 1 : 0;
 }
 

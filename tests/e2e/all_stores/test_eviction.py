@@ -107,3 +107,10 @@ def test_a_throttled_login_is_an_outage(make_klock, words):
         assert (done.status, done.out) == (69, "") and "password" not in done.err
         waiter = klock.start("run", "--store-timeout", "0.3", "--if-unavailable", "wait", "n", "true")
         wait_until(lambda: "waiting for it" in waiter.err, what="it waits")
+
+
+def test_a_server_without_a_limit_on_its_memory_gives_locks_after_an_eviction(on_redis, redis):
+    evict(redis)
+    assert on_redis.run("run", "n", "true").status == 78
+    redis.client().config_set("maxmemory", 0)
+    assert (on_redis.run("run", "n", "true").status, each.run(on_redis, "a", "true").status) == (0, 0)

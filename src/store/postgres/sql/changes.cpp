@@ -80,12 +80,13 @@ class ChangesStatement {
 
   // The result is the server's time, and the places of the changes that were not written.
   Statement build(const std::string& prefix) {
-    std::string sql = "WITH stale (lock) AS (" + stale() + "), won (lock) AS (" + put_headers() + ")";
+    std::string sql = std::string(k_by_index) + "WITH stale (lock) AS (" + stale() + "), won (lock) AS (" +
+                      put_headers() + ")";
     sql += ", extended (lock) AS (" + extend_entries() + ")";
     sql += ", written AS (SELECT lock FROM won UNION ALL SELECT lock FROM extended)";
     if (!erased_.empty())
-      sql += ", erased AS (DELETE FROM klock.entries WHERE ctid = ANY (ARRAY(SELECT " + of_entry("ctid") +
-             " FROM" + erased_.table(values_) + k_if_won + ")))";
+      sql += ", ended AS (SELECT * FROM" + erased_.table(values_) + k_if_won +
+             "), erased AS (DELETE FROM klock.entries WHERE " + is_among("id", "ended") + ")";
     if (!entries_.empty())
       sql += ", put AS (INSERT INTO klock.entries SELECT lock, id, " + values_(stored_key(prefix)) + ", " +
              next_version("version") + ", expires::bigint, " + with_fence("data", "fence") + " FROM" +

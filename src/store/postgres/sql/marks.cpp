@@ -41,6 +41,13 @@ std::string of_asked_marker(const std::string& column) {
   return "(SELECT " + column + " FROM klock.marks WHERE marks.lock = asked.lock AND marks.key = asked.key)";
 }
 
+// `change` is the start of an UPDATE or a DELETE. The result ends with the condition that selects `markers`.
+std::string change_of_markers(Values& values, const std::string& change,
+                              const std::vector<MarkerName>& markers) {
+  return k_by_index + ("WITH asked AS (SELECT * FROM " + asked_markers(values, markers) + ") ") + change +
+         " WHERE " + is_among("key", "asked");
+}
+
 }  // namespace
 
 // OFFSET keeps the server from looking each marker up twice.
@@ -62,11 +69,10 @@ Status extend_marker_rows(Database& database, const std::vector<MarkerName>& mar
                           Limits limits) {
   KLOCK_TRY(now, read_time(database, limits));
   Values values;
-  std::string sql =
+  const std::string update =
       "UPDATE klock.marks SET expires_us = " + values(now + std::chrono::duration_cast<Time>(keep));
-  sql += " WHERE ctid = ANY (ARRAY(SELECT " + of_asked_marker("ctid") + " FROM " +
-         asked_markers(values, markers);
-  sql += ")) AND expires_us > " + values(now);
+  std::string sql = change_of_markers(values, update, markers);
+  sql += " AND expires_us > " + values(now);
   sql += " AND expires_us < " + values(now + k_marker_due) + R"( AND strpos(data, '"fixed":true') = 0)";
   KLOCK_CHECK(database.write(values.in(sql), Commit::lazy, limits));
   return {};
@@ -86,8 +92,7 @@ Result<bool> delete_marker(Database& database, const std::string& lock_key, cons
 Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,
                       Limits limits) {
   Values values;
-  const std::string sql = "DELETE FROM klock.marks WHERE ctid = ANY (ARRAY(SELECT " +
-                          of_asked_marker("ctid") + " FROM " + asked_markers(values, markers) + "))";
+  const std::string sql = change_of_markers(values, "DELETE FROM klock.marks", markers);
   KLOCK_CHECK(database.write(values.in(sql), commit, limits));
   return {};
 }

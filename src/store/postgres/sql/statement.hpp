@@ -40,4 +40,13 @@ inline std::int64_t number_at(const Row& row, std::size_t column) {
   return leading_number<std::int64_t>(row.at(column));
 }
 
+// A condition for the rows whose lock and `column` are those of a row of `table`. Unlike a ctid, it still
+// finds a row after a wait for another client's update. Unlike a join, it needs no guess at the sizes of
+// tables, if the statement begins with k_by_index.
+inline std::string is_among(const std::string& column, const std::string& table) {
+  return "lock = ANY (ARRAY(SELECT lock FROM " + table + ")) AND ((lock, " + column + ") IN (SELECT lock, " +
+         column + " FROM " + table + ")) IS TRUE";
+}
+inline constexpr char k_by_index[] = "SET LOCAL enable_seqscan = off; ";
+
 }  // namespace klock::postgres

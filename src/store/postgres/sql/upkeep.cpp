@@ -18,6 +18,7 @@ std::string older_than(Time age) {
   return " < " + now_us_subquery() + " - " + std::to_string(age.count());
 }
 
+// A row that has just been updated has another ctid, and so stays until the next time.
 std::string delete_from(const std::string& table, const std::string& condition) {
   return "DELETE FROM klock." + table + " WHERE ctid = ANY (ARRAY(SELECT ctid FROM klock." + table +
          " WHERE " + condition + " LIMIT 1000 FOR UPDATE SKIP LOCKED)); ";

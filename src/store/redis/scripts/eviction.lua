@@ -7,6 +7,6 @@ local function refusal_for_eviction()
   if type(stats) ~= 'string' or string.find(stats, '\nevicted_keys:0', 1, true) then return nil end
   local memory = string.find(stats, '\nevicted_keys:', 1, true) and redis.pcall('INFO', 'memory')
   local policy = type(memory) == 'string' and string.match(memory, '\nmaxmemory_policy:(%S+)')
-  if policy and policy ~= 'noeviction' then return redis.error_reply('EVICTING keys') end
+  if policy and policy ~= 'noeviction' and not string.find(memory, '\nmaxmemory:0', 1, true) then return redis.error_reply('EVICTING keys') end
   return nil
 end

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
 
-#include "app/settings/sandbox_warning.hpp"
+#include "app/settings/sandbox_doubt.hpp"
 #include "app/settings/sudo_doubt.hpp"
 #include "config/setting_table.hpp"
 #include "flock/file_name.hpp"
@@ -122,18 +122,15 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   Context context;
   context.say = Messenger(settings.verbosity.value);
   if (auto doubt = doubt_of_sudo(flags, settings)) settings.doubts.push_back(*std::move(doubt));
+  // With klock flock the file excludes, wherever the store is.
+  if (auto doubt = subcommand == "flock" ? std::nullopt : doubt_of_sandbox(settings))
+    settings.doubts.push_back(*std::move(doubt));
   keep_refusals(flags, settings);
   if (!settings.doubts.empty() && subcommand != "doctor")
     return failure(ErrorKind::config, settings.doubts.front().what, settings.doubts.front().hint);
   for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);
-  // With klock flock the file excludes, wherever the store is.
-  if (const auto* const local = std::get_if<LocalUrl>(&settings.url);
-      local != nullptr && subcommand != "flock")
-    if (const std::string warning = warning_of_sandbox(local->directory); !warning.empty())
-      context.tell({}, warning,
-                   "use the default store, and let the service write to the host's /run/lock/klock.all");
   context.store_options = store_options_of(flags, settings);
   context.settings = std::move(settings);
   return context;

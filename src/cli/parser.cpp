@@ -72,19 +72,23 @@ int help(CommandLine words) {
 }
 
 // The last value wins, as with any option. These options decide what runs, and under which lock.
-void warn_of_dropped_values(const ParsedWords& words) {
-  if (is_given(words, "quiet")) return;
+Status check_dropped_values(const ParsedWords& words) {
+  const auto drops_value = [&](const GivenOption* last) {
+    return last != nullptr && std::ranges::any_of(words.options, [&](const GivenOption& given) {
+             return given.option->name == last->option->name &&
+                    given.option->letter == last->option->letter && given.value != last->value;
+           });
+  };
+  for (const GivenOption* last : {find_given(words, "once"), find_given(words, {}, 'c')})
+    if (drops_value(last))
+      return usage_error(last->written() +
+                         " is given more than once, with different values; join them into one");
   for (const GivenOption* last :
-       {find_given(words, "once"), find_given(words, "unless"), find_given(words, "key"),
-        find_given(words, "config"), find_given(words, {}, 'c')}) {
-    const auto is_dropped = [&](const GivenOption& given) {
-      return given.option->name == last->option->name && given.option->letter == last->option->letter &&
-             given.value != last->value;
-    };
-    if (last != nullptr && std::ranges::any_of(words.options, is_dropped))
+       {find_given(words, "unless"), find_given(words, "key"), find_given(words, "config")})
+    if (drops_value(last) && !is_given(words, "quiet"))
       Messenger(0).tell("warning: " + last->written() +
                         " is given more than once; only its last value counts");
-  }
+  return {};
 }
 
 int parse_and_run(const CommandLine args) {
@@ -105,7 +109,8 @@ int parse_and_run(const CommandLine args) {
   if (after->asks_about_klock()) return print_help_or_version(*after);
   // Options after the subcommand come later in the list, so they win.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
-  warn_of_dropped_values(*after);
+  if (const Status once = check_dropped_values(*after); !once)
+    return usage_failure(once.error(), **syntax, args);
   const Result<int> status = (*syntax)->perform(*after);
   return status ? *status : usage_failure(status.error(), **syntax, args);
 }

@@ -27,19 +27,23 @@ Status refuse_tls_flags(const Settings& settings, const char* example) {
 
 // Obeys a PGSSLMODE that demands TLS, so that the password is as safe as with psql. The variable may be meant
 // for the job's own database, so it never weakens a setting of klock's.
-void add_tls_variables(Settings& settings, PostgresUrl& url) {
-  const auto mode = parse_ssl_mode(variable_text("PGSSLMODE"));
-  if (mode < SslMode::require) return;
-  url.ssl_mode = std::max(url.ssl_mode, mode);
-  settings.libpq_variables.emplace_back("PGSSLMODE");
-  const char* const authority = variable_if_set("PGSSLROOTCERT");
-  if (authority == nullptr || !url.tls.ca.empty()) return;
-  settings.libpq_variables.emplace_back("PGSSLROOTCERT");
-  url.trusts_system = authority == std::string_view("system");
-  if (url.trusts_system)
-    url.ssl_mode = SslMode::verify_full;
-  else
-    url.tls.ca = authority;
+Status add_tls_variables(Settings& settings, PostgresUrl& url) {
+  constexpr char k_hint[] = "correct that, or put an sslmode into klock's URL";
+  const std::string text = variable_text("PGSSLMODE");
+  const auto mode = parse_ssl_mode(text);
+  if (!mode && !text.empty())
+    return failure(ErrorKind::config, "PGSSLMODE is '" + text + "', which libpq does not know", k_hint);
+  const char* const authority = url.tls.ca.empty() ? variable_if_set("PGSSLROOTCERT") : nullptr;
+  url.trusts_system = authority != nullptr && authority == std::string_view("system");
+  if (url.trusts_system && mode.value_or(SslMode::verify_full) != SslMode::verify_full)
+    return failure(ErrorKind::config, "PGSSLROOTCERT=system needs verify-full, but PGSSLMODE is " + text,
+                   k_hint);
+  if (!url.trusts_system && mode < SslMode::require) return {};
+  url.ssl_mode = url.trusts_system ? SslMode::verify_full : std::max(url.ssl_mode, mode);
+  if (mode) settings.libpq_variables.emplace_back("PGSSLMODE");
+  if (authority != nullptr) settings.libpq_variables.emplace_back("PGSSLROOTCERT");
+  if (authority != nullptr && !url.trusts_system) url.tls.ca = authority;
+  return {};
 }
 
 // Adds klock's TLS settings to those in the URL. A flag replaces the URL's parameter; any other setting only
@@ -61,8 +65,7 @@ Status add_tls_settings(Settings& settings, PostgresUrl& url) {
   if (url.ssl_mode) return {};
   if (settings.tls_ca.given() || settings.tls_cert.given() || settings.tls_server_name.given())
     url.ssl_mode = SslMode::verify_full;
-  add_tls_variables(settings, url);
-  return {};
+  return add_tls_variables(settings, url);
 }
 
 Status take_url(Settings& settings, const RawValues& values) {
@@ -71,10 +74,11 @@ Status take_url(Settings& settings, const RawValues& values) {
   if (!url && text.origin == Origin::flag && shows_password(text.value)) return password_in_flag();
   if (!url) return wrong_value(text, "url", url.error().what, url.error().hint.text);
   settings.url = *std::move(url);
-  bool in_the_clear = false;
+  bool in_the_clear = false, has_tcp = false;
   for (RedisUrl* const server : servers_of(settings.url)) {
     server->allows_eviction = settings.allow_eviction.value;
     in_the_clear = !server->tls;  // either all servers of a URL use TLS, or none does
+    has_tcp = server->socket_path.empty();
     if (in_the_clear) continue;
     server->tls = TlsSettings{settings.tls_ca.value, settings.tls_cert.value, settings.tls_key.value,
                               settings.tls_server_name.value};
@@ -82,9 +86,9 @@ Status take_url(Settings& settings, const RawValues& values) {
   if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings, "rediss://HOST"));
   // A setting from another source may be meant for another URL.
   for (const auto* tls : {&settings.tls_ca, &settings.tls_cert})
-    if (in_the_clear && tls->given() && tls->origin == text.origin && text.origin != Origin::hold)
-      settings.warnings.push_back("warning: " + tls->source() +
-                                  " has no effect, as the URL has no TLS; use rediss://");
+    if (in_the_clear && has_tcp && tls->given() && tls->origin == text.origin && text.origin != Origin::hold)
+      return failure(ErrorKind::config, tls->source() + " is for TLS, but the URL beside it has none",
+                     "use rediss://, or remove that setting");
   if (auto* const postgres = std::get_if<PostgresUrl>(&settings.url))
     KLOCK_CHECK(add_tls_settings(settings, *postgres));
   settings.plain_url = without_login(text.value, Keep::user);

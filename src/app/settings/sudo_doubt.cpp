@@ -31,7 +31,11 @@ void add_callers_file(const std::string& path, RawValues& values) {
 
 std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings) {
   const auto caller = to_number<uid_t>(variable_text("SUDO_UID"));
-  if (!caller || settings.url_text.origin >= Origin::hold) return std::nullopt;
+  // --url says all about this host, but a server still needs its prefix.
+  const bool is_stated = settings.url_text.origin == Origin::flag;
+  if (!caller || settings.url_text.origin == Origin::hold ||
+      (is_stated && std::holds_alternative<LocalUrl>(settings.url)))
+    return std::nullopt;
   const std::vector<ProcessFacts> ancestors = ancestor_processes();
   const auto sudo = std::ranges::find(ancestors, "sudo", &ProcessFacts::name);
   const auto of_caller = [&](const char* variable) {
@@ -43,7 +47,8 @@ std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& 
                            : folder.starts_with('/') ? folder + "/klock/klock.toml"
                                                      : account_of(*caller).home + k_file_in_home;
   RawValues theirs;
-  if (!flags.contains("config") && !variable_if_set("KLOCK_CONFIG")) add_callers_file(file, theirs);
+  if (!is_stated && !flags.contains("config") && !variable_if_set("KLOCK_CONFIG"))
+    add_callers_file(file, theirs);
   for (const auto& [name, ours] : {std::pair("url", &settings.url_text), {"prefix", &settings.prefix}}) {
     const char* const variable = find_setting(name)->variable;
     const std::string value = of_caller(variable);
@@ -58,7 +63,7 @@ std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& 
                                       : ", so the store would be this host"),
         std::string("put the ") + name + " into /etc/klock/klock.toml, or " +
             (dropped.empty() ? "pass --" + std::string(name) : "use sudo --preserve-env=" + dropped),
-        settings.url_text.given() ? Refusal::never : Refusal::unless_stated};
+        Refusal::always};
   }
   return std::nullopt;
 }

@@ -36,3 +36,10 @@ def test_a_skipped_file_of_the_caller_is_refused_by_name(host, sudo):
     (host.work / "ann/.config/klock").mkdir(parents=True)
     (host.work / "server.toml").rename(host.work / "ann/.config/klock/klock.toml")
     assert "does not read /var/lib/work/ann/.config/klock/klock.toml" in sudo()
+
+
+def test_a_dropped_prefix_is_refused_also_if_a_url_is_set(sudo, host, redis):
+    (host.work / "own.toml").write_text(f'url = "{redis.url}"\n')
+    for options in ["--config", "own.toml"], ["--url", redis.url]:
+        assert "sudo has dropped KLOCK_PREFIX" in sudo(*options, env={"KLOCK_PREFIX": "app:"})
+        assert (sudo(*options, "--prefix", "klock:", env={"KLOCK_PREFIX": "app:"}), sudo(*options, env={"KLOCK_URL": URL})) == ("", "")

@@ -71,3 +71,14 @@ def test_a_postgres_url_without_user_and_database_is_refused_even_as_an_option(m
     done = klock.run("run", "--url", f"postgres://127.0.0.1:{postgres.port}", "n", "echo", "ran")
     assert (done.status, done.out) == (78, "") and "neither a user nor a database" in done.err
     assert klock.run("doctor", "--url", f"postgres://127.0.0.1:{postgres.port}").status == 2
+
+
+def test_a_setting_for_tls_is_refused_beside_a_url_without_tls_from_the_same_source(on_redis, redis, tmp_path):
+    (tmp_path / "ca.toml").write_text('tls-ca = "/etc/ssl/certs"\n')
+    before = redis.client().info()["total_connections_received"]
+    done = on_redis.run("run", "n", "echo", "ran", env={"KLOCK_TLS_CA": "/etc/ssl/certs"})
+    assert (done.status, done.out) == (78, "") and "rediss://" in done.err
+    assert redis.client().info()["total_connections_received"] == before + 1
+    for words, env in (["--config", tmp_path / "ca.toml"], {}), ([], {"KLOCK_TLS_CA": "/etc/ssl/certs", "KLOCK_URL": redis.unix_url}):
+        done = on_redis.run("run", *words, "n", "true", env=env)
+        assert (done.status, done.err) == (0, "")

@@ -121,16 +121,16 @@ def test_a_service_that_may_not_announce_its_directory_runs_as_an_island(host):
     assert f"ReadWritePaths=-{ACCOUNTS}" in does(service(host, DYNAMIC, COMMON), "run", "--once", "today", "n", "true", status=77).err
 
 
-@pytest.mark.parametrize("source, directory, warns", [("systemd-private-1f-job.service-Ab", "/var/tmp/locks", True),
+@pytest.mark.parametrize("source, directory, is_private", [("systemd-private-1f-job.service-Ab", "/var/tmp/locks", True),
                                                       ("systemd-private-1f-job.service-Ab", "{}/locks", False),
                                                       ("shared", "/var/tmp/locks", False)])
-def test_a_store_in_the_private_tmp_of_a_service_gets_a_warning(on_local, tmp_path, source, directory, warns):
+def test_a_store_in_the_private_tmp_of_a_service_is_refused(on_local, tmp_path, source, directory, is_private):
     (tmp_path / source / "tmp").mkdir(parents=True)
     on_local.through = after_mounts(f"mount --bind {tmp_path / source}/tmp /var/tmp")
     env = {"INVOCATION_ID": "1f", "KLOCK_URL": "local:" + directory.format(tmp_path)}
-    for words, count in (("run", "--also", "m", "n", "true"), warns), (("list",), warns), (("flock", "f", "true"), 0):
+    for words, count in (("run", "--also", "m", "n", "true"), is_private), (("list",), is_private), (("flock", "f", "true"), 0):
         done = on_local.run(*words, env=env)
-        assert (done.status, done.err.count("PrivateTmp"), done.err.count("\n")) == (0, count, count)
+        assert (done.status, done.err.count("PrivateTmp"), done.err.count("\n")) == (78 * count, count, count)
 
 
 @pytest.mark.parametrize("variables, warns", [([("INVOCATION_ID", "1f")], True), ([], False)], ids=["service", "container"])
@@ -144,8 +144,8 @@ def test_a_service_that_cannot_create_the_common_directory_is_told(host, variabl
 @pytest.mark.parametrize("init, mount, setting", [
     ("systemd", "mount -t tmpfs none /run", "TemporaryFileSystem"), ("tini", "mount -t tmpfs none /run", ""), ("systemd", ":", ""),
     ("systemd", "mkdir -p run/systemd/inaccessible/dir; mount --bind run/systemd/inaccessible/dir /run/lock", "InaccessiblePaths")])
-def test_a_service_whose_sandbox_hides_the_default_store_is_told(host, init, mount, setting):
+def test_a_service_whose_sandbox_hides_the_default_store_is_refused(host, init, mount, setting):
     (host.work / init).symlink_to("/bin/sh")
     unit = f"unshare --mount sh -c '{mount}; INVOCATION_ID=1f klock run n true'; exit $?"
     done = host.root.start_program("unshare", "--pid", "--fork", "--mount-proc", init, "-c", unit)
-    assert (done.wait(), f"with {setting}, the store excludes nobody" in done.err, bool(done.err)) == (0, bool(setting), bool(setting))
+    assert (done.wait(), f"with {setting}, the store excludes nobody" in done.err, bool(done.err)) == (78 * bool(setting), bool(setting), bool(setting))

@@ -87,3 +87,13 @@ def test_a_login_that_would_be_weaker_than_pgsslmode_is_refused(says, server, tm
     assert says(server.url, PGSSLMODE="require", **password) == FINE
     for url in server.url_of(sslmode="require"), server.socket_url:
         assert says(url, PGSSLMODE="verify-full", **password) == FINE
+
+
+def test_variables_for_tls_that_libpq_refuses_are_refused_unless_the_url_has_an_sslmode(says, server):
+    for variables in {"PGSSLMODE": "verify_full"}, {"PGSSLMODE": "prefer", "PGSSLROOTCERT": "system"}:
+        status, message = says(server.url_of("app:pw"), **variables)
+        assert status == 78 and "PGSSLMODE" in message
+        assert says(server.url_of("app:pw", sslmode="prefer"), **variables) == FINE
+    status, message = says(server.url_of("app:pw"), PGSSLROOTCERT="system")
+    assert status == 77 and "not signed by a trusted CA" in message
+    assert says(server.url_of("app:pw"), PGSSLMODE="") == FINE

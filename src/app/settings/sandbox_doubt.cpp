@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/settings/sandbox_warning.hpp"
+#include "app/settings/sandbox_doubt.hpp"
 
 #include "proc/mounts.hpp"
 #include "proc/process_facts.hpp"
@@ -22,14 +22,18 @@ std::string setting_behind(const Mount& mount) {
 
 }  // namespace
 
-std::string warning_of_sandbox(const std::string& directory) {
-  if (variable_text("INVOCATION_ID").empty()) return {};
+std::optional<StoreDoubt> doubt_of_sandbox(const Settings& settings) {
+  const auto* const local = std::get_if<LocalUrl>(&settings.url);
+  if (local == nullptr || variable_text("INVOCATION_ID").empty()) return std::nullopt;
   // In the default store, this directory alone is enough to exclude all other jobs.
-  std::string path = directory.empty() ? "/run/lock/klock.all" : directory;
+  std::string path = local->directory.empty() ? "/run/lock/klock.all" : local->directory;
   while (path.starts_with('/') && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
   const std::string setting = setting_behind(mount_of(path).value_or(Mount{}));
-  if (setting.empty()) return {};
-  return "warning: with " + setting + ", the store excludes nobody outside of this service";
+  if (setting.empty()) return std::nullopt;
+  return StoreDoubt{"with " + setting + ", the store excludes nobody outside of this service",
+                    "use --url local:/var/lib/NAME with StateDirectory=NAME, or the default store with "
+                    "BindPaths=/run/lock/klock.all",
+                    Refusal::always};
 }
 
 }  // namespace klock

@@ -195,7 +195,7 @@ Result<int> stop_signal(const Settings& settings) {
 }
 
 std::string who_am_i() {
-  const ProcessInfo self = describe_self({}, {});
+  const ProcessInfo self = describe_administrator({});
   return self.user + "@" + self.host;
 }
 

@@ -130,6 +130,7 @@ Exit status:
 
 constexpr std::string_view k_wait_notes =
     R"(wait does not take the lock, so somebody else may have it a moment later.
+NAME may be a quoted shell pattern, such as 'backup:*'.
 
 Exit status:
   0         the lock is free
@@ -143,6 +144,7 @@ Exit status:
 constexpr std::string_view k_status_notes =
     R"(Without NAME, shows every lock that is in use. For the NAME of a batch, also
 shows its progress, the time remaining, and its running and failed items.
+NAME may be a quoted shell pattern, such as 'backup:*'.
 
 Exit status:
   0         at least one of the locks is held

@@ -6,6 +6,7 @@
 #include "app/each/item_marks.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
+#include "app/marks/other_marks.hpp"
 #include "app/reports/reporter.hpp"
 #include "app/run/run.hpp"
 #include "app/run/shell_command.hpp"
@@ -151,6 +152,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
       return ExitResult{status};
     });
   if (request.shell_command && !request.clear) KLOCK_CHECK(marking_shell_command(*request.shell_command));
+  if (!request.clear) KLOCK_CHECK(check_earlier_number(context));
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   const auto list = read_list(STDIN_FILENO, request.null, [&] {
     if (speaks_to_terminal(context.say))

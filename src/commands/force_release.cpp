@@ -4,6 +4,7 @@
 #include "app/jobs/item_lookup.hpp"
 #include "app/jobs/job_lookup.hpp"
 #include "app/lookup/flock_state.hpp"
+#include "app/lookup/lock_pattern.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/stop/stop_wait.hpp"
 #include "commands/commands.hpp"
@@ -11,6 +12,7 @@
 #include "holder/identity.hpp"
 #include "output/jobs/jobs.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/join.hpp"
 #include "util/text/shell_word.hpp"
 
 #include <unistd.h>
@@ -71,6 +73,7 @@ class ForcedRelease {
   Status find_holders() {
     seen_at_ = BootClock::now();
     KLOCK_TRY(state, choose_lock());
+    if (state.occupancy == Occupancy::free) KLOCK_CHECK(refuse_pattern());
     if (state.occupancy == Occupancy::free)
       tell_of_free_lock();
     else if (state.holders.empty())
@@ -90,6 +93,24 @@ class ForcedRelease {
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
     if (!holders_.empty()) tell_who_is_next(state);
     return {};
+  }
+
+  // "Nobody holds it" would be no true answer.
+  Status refuse_pattern() const {
+    constexpr std::size_t k_most_names = 20;
+    KLOCK_TRY(may_match, is_pattern(context_, request_.name, request_.key));
+    KLOCK_TRY(states,
+              may_match ? locks_of_pattern(context_, request_.name, false) : std::vector<LockState>());
+    std::vector<std::string> names;
+    for (const LockState& state : states)
+      if (state.occupancy != Occupancy::free) names.push_back(shown_job_name(state.lock.name));
+    if (names.empty()) return {};
+    const std::string more =
+        names.size() > k_most_names ? " and " + std::to_string(names.size() - k_most_names) + " more" : "";
+    names.resize(std::min(names.size(), k_most_names));
+    return failure(ErrorKind::usage,
+                   "force-release takes no pattern, and this one matches " + join(names, ", ") + more,
+                   "release each by its name");
   }
 
   // Several jobs may share the run's lock, so the advice names the run's hold.

@@ -7,6 +7,7 @@
 #include "app/jobs/user_jobs.hpp"
 #include "app/reports/batch_lookup.hpp"
 #include "commands/commands.hpp"
+#include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "jobs/job_line.hpp"
 #include "output/display_width.hpp"
@@ -127,16 +128,46 @@ struct JobChoice {
       return [](const std::string&) { return false; };
     return jobs_matcher(some);
   }
+  bool has_only_names() const { return !patterns.empty() && std::ranges::all_of(patterns, is_single_name); }
   std::optional<uid_t> user_to_ask() const {
-    const bool has_only_names = !patterns.empty() && std::ranges::all_of(patterns, is_single_name);
-    return names_mean_own_jobs && has_only_names ? geteuid() : user;
+    return names_mean_own_jobs && has_only_names() ? geteuid() : user;
+  }
+  bool names(const JobStatus& job) const {
+    return std::ranges::any_of(patterns, [&](const std::string& pattern) {
+      return is_single_name(pattern) && jobs_matcher({pattern})(job.lock.name);
+    });
   }
 };
 
 struct FoundJobs {
   std::vector<JobStatus> rows;
   std::vector<MissingDirectory> missing;
+  std::vector<std::string> full_directories;  // only for a check
 };
+
+// One message for each place in which a job could fail unseen.
+std::string unseen_places(const Context& context, const FoundJobs& found, const JobChoice& choice) {
+  std::string text;
+  const auto add = [&](const std::string& what, const std::string& hint) {
+    text += about("jobs", what, context.store->describe(), hint) + "\n";
+  };
+  for (const std::string& path : found.full_directories)
+    add("the file system of " + path + " is so full that results are no longer recorded",
+        "free some space there");
+  for (const MissingDirectory& directory : found.missing)
+    if (directory.cause == MissingDirectory::Cause::unread_entry && !choice.has_only_names())
+      add("not all jobs can be checked: " + describe_missing(directory),
+          "see 'The jobs of all users' in klock-jobs(1)");
+  return text;
+}
+
+// A check that has printed a line fails the job that runs it, and would report that failure for ever.
+void drop_callers_jobs(std::vector<JobStatus>& jobs, const JobChoice& choice) {
+  for (const Token& token : ancestor_tokens())
+    std::erase_if(jobs, [&, id = token.id()](const JobStatus& job) {
+      return std::ranges::count(job.open_ids, id) > 0 && !choice.names(job);
+    });
+}
 
 // One message for each expected job of a missing directory.
 std::string missing_jobs(const Context& context, const std::vector<MissingDirectory>& missing,
@@ -186,8 +217,8 @@ std::string text_of_jobs(const Context& context, const JobsRequest& request, con
   if (request.what == What::prometheus) return jobs_prometheus(jobs, store);
   if (request.what == What::table) return table_of_jobs(jobs, request.failed);
   if (request.what == What::check)
-    return unchecked_patterns(context, found, choice) + missing_jobs(context, found.missing, choice) +
-           job_alerts(jobs, request.failed, store);
+    return unseen_places(context, found, choice) + unchecked_patterns(context, found, choice) +
+           missing_jobs(context, found.missing, choice) + job_alerts(jobs, request.failed, store);
   std::string text;
   for (std::size_t i = 0; i < jobs.size(); ++i)
     if (i == 0 || jobs[i].name != jobs[i - 1].name) text += terminal_safe(jobs[i].name) + "\n";
@@ -208,11 +239,14 @@ Result<std::vector<JobStatus>> read_jobs_and_batches(const Context& context, con
 
 Result<FoundJobs> find_jobs(const Context& context, const JobsRequest& request, const JobChoice& choice) {
   const JobFilter own = choice.filter(false), of_others = choice.filter(true);
+  std::vector<std::string> full;
   const auto read = [&](const Context& user) {
+    if (request.what == JobsRequest::What::check)
+      std::ranges::move(user.store->facets().jobs->full_directories(), std::back_inserter(full));
     return read_jobs_and_batches(user, request, user.other_user ? of_others : own);
   };
   KLOCK_TRY(rows, collect_jobs(UserContexts(context, own, choice.user_to_ask()), read));
-  return FoundJobs{std::move(rows), tell_of_missing(context, "jobs", true)};
+  return FoundJobs{std::move(rows), tell_of_missing(context, "jobs", true), std::move(full)};
 }
 
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {
@@ -221,6 +255,7 @@ Result<int> show_jobs(const Context& context, const JobsRequest& request) {
   const bool is_check = request.what == JobsRequest::What::check;
   const JobChoice choice{request.patterns, user, is_check && !user};
   KLOCK_TRY(found, find_jobs(context, request, choice));
+  if (is_check) drop_callers_jobs(found.rows, choice);
   if (request.failed && !is_check)
     std::erase_if(found.rows, [](const JobStatus& job) { return !job.has_failure(); });
   const std::string text = text_of_jobs(context, request, found, choice);

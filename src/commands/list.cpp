@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock list`: shows the locks that are held or waited for, one in each line.
 #include "app/context.hpp"
-#include "app/lookup/flock_state.hpp"
+#include "app/lookup/lock_pattern.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -16,16 +16,6 @@ namespace {
 
 // With --names, a name is cut after this many bytes. Only other programs write longer names.
 constexpr std::size_t k_longest_shown = 800;
-
-Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
-  const KeptConnection connection(*context.store);
-  KLOCK_TRY(states, context.store->list(pattern, context.deadline(), {}));
-  if (const auto of_files = file_pattern_for(pattern)) {
-    KLOCK_TRY(files, context.store->list(*of_files, context.deadline(), {}));
-    for (LockState& file : files) states.push_back(std::move(file));
-  }
-  return states;
-}
 
 // Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Cooldowns are
 // always dropped. Returns how many holds were dropped because their age is unknown.

@@ -192,9 +192,10 @@ class PauseChange {
     const std::string what =
         selection.has_no_match ? "no recorded job matches, so only this exact name is paused" : "paused";
     if (selection.has_no_match || is_per_user || isatty(STDERR_FILENO) != 0 || context_.say.verbose())
-      context_.tell(subject_,
-                    what + " until " + until + (is_per_user ? ", but only for the user " + who_.user : ""),
-                    selection.is_pattern ? "" : limits_of_pause(selection));
+      context_.tell(
+          subject_,
+          what + " until " + until + (is_per_user ? ", but only for the user " + user_name(geteuid()) : ""),
+          selection.is_pattern ? "" : limits_of_pause(selection));
     return {};
   }
 
@@ -255,7 +256,7 @@ class PauseChange {
 
   const PauseRequest& request_;
   const Context& context_;
-  const ProcessInfo who_ = describe_self("klock", resumes() ? "" : context_.settings.message.value);
+  const ProcessInfo who_ = describe_administrator(resumes() ? "" : context_.settings.message.value);
   const UserContexts users_{context_, jobs_named(context_, request_.names)};
   JobWriter writer_{context_, Duration::max()};
   std::string subject_;

@@ -5,6 +5,7 @@
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/user_jobs.hpp"
 #include "app/lookup/flock_state.hpp"
+#include "app/lookup/lock_pattern.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/reports/batch_lookup.hpp"
 #include "commands/commands.hpp"
@@ -51,12 +52,26 @@ Result<std::vector<LockState>> inspect_name_or_item(const Context& context, cons
   return std::vector{std::move(state)};
 }
 
+// A pattern may be a name too. That is shown if it is in use, or if the pattern matches nothing.
+Result<std::vector<LockState>> inspect_argument(const Context& context, const StatusRequest& request,
+                                                const std::string& name, ListOfLocks& listed) {
+  KLOCK_TRY(may_match, is_pattern(context, name, request.key));
+  KLOCK_TRY(matches, may_match ? locks_of_pattern(context, name, true) : std::vector<LockState>());
+  auto named = inspect_name_or_item(context, request, name, listed);
+  if (matches.empty()) return named;
+  for (LockState& state : named.value_or(std::vector<LockState>()))
+    if (state.is_in_use() &&
+        std::ranges::none_of(matches, [&](const LockState& one) { return one.lock.key == state.lock.key; }))
+      matches.push_back(std::move(state));
+  return matches;
+}
+
 Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request,
                                              ListOfLocks& listed) {
   if (request.names.empty()) return context.store->list({}, context.deadline(), {});
   std::vector<LockState> states;
   for (const std::string& name : request.names) {
-    KLOCK_TRY(found, inspect_name_or_item(context, request, name, listed));
+    KLOCK_TRY(found, inspect_argument(context, request, name, listed));
     for (LockState& state : found) states.push_back(std::move(state));
   }
   return states;
@@ -110,6 +125,12 @@ std::string text_of_free_lock(const Context& context, const UserContexts& users,
   return text_of_lock(context, state, batch, {}) + runs + status_text(items, context.store->describe());
 }
 
+JobFilter jobs_of_arguments(const Context& context, const std::vector<std::string>& names) {
+  return [named = jobs_named(context, names), matching = jobs_matcher(names)](const std::string& job) {
+    return named(job) || matching(job);
+  };
+}
+
 std::string text_of_locks(const Context& context, const StatusRequest& request,
                           const std::vector<LockState>& states, const Batches& batches, ListOfLocks& listed) {
   std::string text;
@@ -124,7 +145,7 @@ std::string text_of_locks(const Context& context, const StatusRequest& request,
     const std::string items = (states.size() == 1 ? literal_pattern(state.lock.name) : "*") + ":*";
     if (!listed)
       listed = context.store->list(items, context.deadline(), {}).value_or(std::vector<LockState>());
-    if (is_free && !users) users.emplace(context, jobs_named(context, request.names));
+    if (is_free && !users) users.emplace(context, jobs_of_arguments(context, request.names));
     text += is_free ? text_of_free_lock(context, *users, request, state, batch, *listed)
                     : text_of_lock(context, state, batch, *listed);
   }

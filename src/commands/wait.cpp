@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock wait`: waits until a lock is free, without taking it.
 #include "app/lookup/flock_state.hpp"
+#include "app/lookup/lock_pattern.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -18,6 +19,9 @@ using std::chrono::milliseconds;
 
 constexpr Duration k_first_wait_pause = milliseconds(20);
 constexpr Duration k_longest_wait_pause = milliseconds(500);
+// A lock is free for a moment when its --min-hold ends. A waiter that takes longer than this is frozen or
+// dead.
+constexpr Duration k_longest_hand_over = std::chrono::seconds(3);
 constexpr Duration k_slack = milliseconds(5);  // how long after a lease's expiry we poll
 
 // Polls until nobody holds the lock or the time to wait is over. Never takes the lock.
@@ -38,14 +42,17 @@ class FreedomWatch {
     const KeptConnection connection(*context_.store);
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
-      if (state && state->occupancy == Occupancy::free) {
+      const bool is_free = state && state->occupancy == Occupancy::free;
+      if (state && !is_free) hand_over_until_ = BootClock::now() + k_longest_hand_over;
+      if (is_free &&
+          (state->waiters.empty() || BootClock::now() >= std::min(hand_over_until_, policy_.limit))) {
         if (!exact_) warn_of_hidden_file(context_, name_);
         return ExitResult{k_exit_ok};
       }
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
       Instant again = std::min(now + pauses.next(), policy_.limit);
-      if (state) {
+      if (state && !is_free) {
         if (policy_.wait && own_.is_in_the_way(context_, *state))
           if (const auto status = own_.report(context_, name_, true, settings_.conflict_exit_code.value))
             return ExitResult{*status};
@@ -71,16 +78,25 @@ class FreedomWatch {
 
  private:
   // Returns the state of the lock. If the lock is free and --key was not given, returns instead the state of
-  // a taken lock that has the same name under another key, if there is one.
-  Result<LockState> inspect() const {
+  // a taken lock that has the same name under another key or matches the name as a pattern, if there is one.
+  Result<LockState> inspect() {
     const Interrupt interrupt{signals_.fd()};
     const auto ask = [&](Instant until) { return inspect_lock(*context_.store, lock_, until, interrupt); };
     KLOCK_TRY(state,
               seen_at_ ? ask(policy_.request_deadline(k_least_contact_time)) : policy_.make_contact(ask));
     if (exact_ || state.occupancy != Occupancy::free) return state;
     KLOCK_TRY(others, locks_listed_as(context_, lock_, context_.deadline(), interrupt));
-    for (LockState& other : others)
+    if (!is_pattern_) {
+      KLOCK_TRY(answer, is_pattern(context_, name_, {}));
+      is_pattern_ = answer;
+    }
+    KLOCK_TRY(matches,
+              *is_pattern_ ? locks_of_pattern(context_, name_, false, interrupt) : std::vector<LockState>());
+    std::ranges::move(matches, std::back_inserter(others));
+    for (LockState& other : others) {
       if (other.occupancy != Occupancy::free) return std::move(other);
+      if (!other.waiters.empty()) state = std::move(other);
+    }
     return state;
   }
 
@@ -120,6 +136,8 @@ class FreedomWatch {
   WaitProgress progress_;
   SelfDeadlockCheck own_{SelfDeadlockCheck::Purpose::wait, Interrupt{signals_.fd()}};
   Busy busy_;
+  std::optional<bool> is_pattern_;
+  Instant hand_over_until_{};
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;
   int failed_polls_ = 0;  // how many polls have failed since the store last answered

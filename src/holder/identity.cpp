@@ -5,6 +5,7 @@
 #include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
 #include "util/account.hpp"
+#include "util/environment.hpp"
 #include "util/fd.hpp"
 #include "util/small_file.hpp"
 #include "util/text/unicode.hpp"
@@ -57,6 +58,15 @@ ProcessInfo describe_self(std::string program, std::string message) {
   message = shortened(message, k_longest_message);
   return ProcessInfo{user_name(geteuid()), host_name(),        getpid(),
                      std::move(program),   std::move(message), origin()};
+}
+
+ProcessInfo describe_administrator(std::string message) {
+  constexpr std::size_t k_longest_user = 32;
+  ProcessInfo who = describe_self("klock", std::move(message));
+  if (const std::string caller = variable_text("SUDO_USER");
+      geteuid() == 0 && !caller.empty() && caller != who.user)
+    who.user += " (sudo by " + shortened(caller, k_longest_user) + ')';
+  return who;
 }
 
 bool is_from_here(const ProcessInfo& who) {

@@ -16,6 +16,8 @@ std::string user_name(uid_t uid);
 // Describes this process as the one that runs `program`. Cheap enough for every start, and never fails:
 // unknown parts stay empty.
 ProcessInfo describe_self(std::string program, std::string message);
+// The same for one who steers the jobs of others. Under sudo, the user is "root (sudo by ann)".
+ProcessInfo describe_administrator(std::string message);
 
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);

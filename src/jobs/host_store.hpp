@@ -28,9 +28,11 @@ struct MissingDirectory {
   uid_t uid;
   std::string path;
   std::string what;  // continues the words "the state directory PATH"
-  bool is_gone;      // false: it is there, but cannot be read or does not answer
-  std::string announcement;
-  std::vector<std::string> expected;  // its jobs with an expectation
+  // `unreadable` includes a lack of answer. With `unread_entry`, `path` lists the user's directories, and any
+  // of those may be missing.
+  enum class Cause { gone, unreadable, unread_entry } cause;
+  // Its jobs with an expectation. If it is gone, only those that the user expects in no other directory.
+  std::vector<std::string> expected;
 };
 
 // A request waits about two seconds at most for other directories, and leaves out those that fail. What they
@@ -43,6 +45,8 @@ class HostStore {
   virtual Status check_account() = 0;
   // Likewise, and checks that we may write to the directory. Errors: refused.
   virtual Status check_place() = 0;
+  // Errors: refused, if the user has marks under an earlier number of the account.
+  virtual Status check_earlier_number() const = 0;
   // False: our directory stands alone, and the requests below find nothing.
   virtual bool has_view() const = 0;
 
@@ -52,7 +56,8 @@ class HostStore {
   // The other directories that have any of `markers`: our user's, and with `of_all_users` all.
   virtual std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) = 0;
 
-  // The directories that requests have left out since the last call, but each only once.
+  // The directories that requests have left out since the last call, but each only once. One that is gone
+  // counts only for its expected jobs.
   virtual std::vector<MissingDirectory> take_missing() = 0;
 };
 

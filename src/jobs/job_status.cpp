@@ -38,6 +38,7 @@ JobStatus job_status(const JobRecord& record, const std::set<std::string>& dead,
     if (!dead.contains(run.id)) {
       run.held = Milliseconds(std::max<std::int64_t>(now_ms - run.start_ms, 0));
       run.result = job_state_name(JobState::running);
+      job.open_ids.insert(job.open_ids.end(), {run.id, run.hold});
       job.current = std::move(run);
     } else {
       run.result = event_name(EventKind::expired);

@@ -26,6 +26,7 @@ struct JobStatus {
   std::optional<JobRun> current = {};  // the oldest run that is under way
   bool has_failed = false;             // the last result is a failure, and no skip or dismissal has followed
   LockName lock = {};                  // its name is that of the record, and its pause is that of the job
+  std::vector<std::string> open_ids = {};  // of the runs that are under way, and of their holds
   bool is_pool = false;
   bool is_batch = false;                  // see JobRecord
   std::vector<Holder> holders = {};       // of `lock`

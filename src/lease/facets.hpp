@@ -119,6 +119,8 @@ class JobStore {
   virtual bool may_be_releasing(const std::string& /*key*/, std::int64_t /*now_ms*/, Instant /*deadline*/) {
     return true;
   }
+  // For a local store: the directories whose disks are so full that records no longer grow.
+  virtual std::vector<std::string> full_directories() { return {}; }
   // False: there was no such record. Fails unless every copy of the record is gone.
   virtual Result<bool> forget_job(const std::string& name, Instant deadline) = 0;
 

@@ -36,7 +36,13 @@ Error marked_elsewhere(const std::string& work, const OtherMarks& place) {
       "run the line there" + (place.uid == 0 ? "" : " (XDG_STATE_HOME=" + shell_word(above) + ')') + rest};
 }
 
+Status check_earlier_number(const Context& context) {
+  const HostStore* const host = context.store->facets().host;
+  return host != nullptr ? host->check_earlier_number() : Status();
+}
+
 Status check_other_marks(const Context& context, const LockName& lock, const Once& once) {
+  KLOCK_CHECK(check_earlier_number(context));
   const auto marks = read_other_marks(context, lock.as_typed(), marker_names(lock, once));
   if (marks.empty()) return {};
   return Unexpected(marked_elsewhere(once.typed, marks.front()));

@@ -38,7 +38,9 @@ std::string user_option(std::optional<uid_t> user) {
 }
 
 std::string describe_missing(const MissingDirectory& directory) {
-  return "the state directory " + directory.path + " of " + user_name(directory.uid) + ' ' + directory.what;
+  const bool is_entry = directory.cause == MissingDirectory::Cause::unread_entry;
+  return (is_entry ? "the list of state directories " : "the state directory ") + directory.path + " of " +
+         user_name(directory.uid) + ' ' + directory.what;
 }
 
 std::vector<MissingDirectory> tell_of_missing(const Context& context, const std::string& subject,
@@ -47,10 +49,11 @@ std::vector<MissingDirectory> tell_of_missing(const Context& context, const std:
   std::vector<MissingDirectory> missing =
       host != nullptr ? host->take_missing() : std::vector<MissingDirectory>();
   for (const MissingDirectory& directory : missing)
-    if (with_gone || !directory.is_gone)
+    if (const bool is_gone = directory.cause == MissingDirectory::Cause::gone; with_gone || !is_gone)
       context.tell(subject, "warning: " + describe_missing(directory) + ", so it is left out",
-                   directory.is_gone ? "if it will not come back, remove the link " + directory.announcement
-                                     : "check that directory");
+                   is_gone ? "if it will not come back, remove its jobs with '" +
+                                 context.command("jobs", "--forget") + "'"
+                           : "check that directory");
   return missing;
 }
 

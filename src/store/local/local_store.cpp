@@ -156,6 +156,9 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<StoredJobs> read_jobs(const std::string& name, Instant, Interrupt) override {
     return jobs_.read(name);
   }
+  std::vector<std::string> full_directories() override {
+    return std::vector(jobs_.is_full() ? 1 : 0, jobs_.directory());
+  }
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     KLOCK_CHECK(directory_->prepare());
     if (host_) host_->announce();

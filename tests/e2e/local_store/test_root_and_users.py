@@ -3,7 +3,6 @@
 import json
 import os
 import pty
-import shlex
 import shutil
 import signal
 
@@ -205,15 +204,13 @@ def test_a_directory_that_is_gone_fails_the_check_until_its_job_is_forgotten(hos
     for uid in NOBODY, DAEMON:
         shutil.rmtree(host.path(state_of(uid)))
     listed = does(root, "jobs").err
-    assert f"{state_of(NOBODY)} of nobody is gone" in listed and f"{state_of(DAEMON)} of daemon is gone" in listed
+    assert f"{state_of(NOBODY)} of nobody is gone" in listed and "daemon" not in listed
     assert does(root, "jobs", "--check", "own").err == ""
     does(root, "jobs", "--check", "o*")
     assert "cannot be checked" not in does(root, "jobs", "--check", "--prefix", "other:", "*", status=1).out
     (alert,) = does(root, "jobs", "--check", "*", status=1).out.splitlines()
     assert alert.startswith("backup: cannot be checked") and alert == does(root, "jobs", "--check", "--user", "nobody", "backup", status=1).out[:-1]
     shell(root, alert.partition("run: ")[2])
-    (warning,) = does(root, "jobs", "--check", "*").err.splitlines()
-    shell(root, "rm " + shlex.quote(warning.partition("remove the link ")[2]))
     assert does(root, "jobs", "--check", "*").err == ""
 
 

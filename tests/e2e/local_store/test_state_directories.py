@@ -69,7 +69,7 @@ def test_marks_stay_when_a_home_appears(shared):
 def test_an_unmounted_home_gives_a_refusal_and_no_new_directory(shared):
     web = account(shared, WEB, "/var/lib/www")
     shell(shared.root, f"install -d -o {WEB} /var/lib/www")
-    assert does(web, *ONCE).out == "ran\n"
+    assert does(web, ONCE[0], "--expect", "1d", *ONCE[1:]).out == "ran\n"
     shell(shared.root, "mount -t tmpfs -o mode=755 none /var/lib/www")
     refused = does(web, *ONCE, status=77)
     assert refused.out == "" and "/var/lib/www/.local/state/klock" in refused.err

@@ -3,6 +3,8 @@
 
 #include "store/local/directory/access.hpp"
 #include "store/local/directory/cross_user_directory.hpp"
+#include "util/account.hpp"
+#include "util/random.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/number.hpp"
 
@@ -20,10 +22,10 @@ namespace klock {
 namespace {
 
 constexpr mode_t k_accounts_mode = 01777;
-constexpr std::size_t k_most_account_entries = 256;
+constexpr std::size_t k_most_account_entries = 100'000;
 constexpr std::size_t k_most_expected_jobs = 5000;
 constexpr char k_expected[] = ".expected";
-constexpr char k_forgotten[] = ".forgotten";
+constexpr char k_moved[] = ".moved-";
 
 Fd open_accounts() {
   return Fd(open(k_accounts_directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -38,8 +40,11 @@ std::optional<uid_t> user_of_entry(const std::string& name) {
 Fd open_directory_of(uid_t owner, int parent, const std::string& name) {
   Fd directory(openat(parent, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   struct stat info {};
-  return directory && fstat(directory.get(), &info) == 0 && info.st_uid == owner ? std::move(directory)
-                                                                                 : Fd();
+  if (directory && (fstat(directory.get(), &info) != 0 || info.st_uid != owner)) {
+    directory.reset();
+    errno = EPERM;
+  }
+  return directory;
 }
 
 Fd open_account(uid_t uid) {
@@ -59,6 +64,23 @@ bool is_closed_directory(const struct stat& info) {
 bool is_planted(const struct stat& entry, uid_t user) {
   if (entry.st_uid == user) return !S_ISDIR(entry.st_mode);
   return entry.st_uid != 0 || !is_closed_directory(entry);
+}
+
+bool has_marks(const Fd& accounts, const std::string& name, uid_t owner) {
+  const Fd state = open_directory_of(owner, open_directory_of(owner, accounts.get(), name).get(), "klock");
+  return !names_in(open_directory_of(owner, state.get(), "once"), 1).empty();
+}
+
+// Frees the name of the entry of `user`, which belongs to somebody else. Marks are never hidden from their
+// owner.
+bool free_entry(const Fd& accounts, uid_t user, const struct stat& info) {
+  const std::string name = std::to_string(user);
+  if (!has_marks(accounts, name, info.st_uid))
+    return unlinkat(accounts.get(), name.c_str(), AT_REMOVEDIR) == 0 ||
+           clear_away(accounts.get(), name, info) || errno == ENOENT;
+  const std::string aside = name + k_moved + std::to_string(random_below(UINT64_MAX));
+  return (user != 0 && account_of(user).name.empty()) ||
+         renameat(accounts.get(), name.c_str(), accounts.get(), aside.c_str()) == 0;
 }
 
 // "" if `name` is no link.
@@ -83,17 +105,32 @@ std::string account_directory(uid_t uid) {
 Status check_own_account() {
   const std::string path = account_directory(geteuid());
   struct stat info {};
-  if (lstat(path.c_str(), &info) != 0 || (info.st_uid == geteuid() && is_closed_directory(info))) return {};
+  if (lstat(path.c_str(), &info) != 0) return check_earlier_accounts();
+  if (info.st_uid == geteuid() && is_closed_directory(info)) return {};
   // In a user namespace, the numbers of the entries are not ours.
   if (!has_accounts()) return {};
   return failure(ErrorKind::refused, path + " is not a private directory of this user",
-                 is_planted(info, geteuid()) ? "ask root to run any job with klock, which removes it"
+                 is_planted(info, geteuid()) ? "ask root to run any job with klock, or else to rename it"
                                              : "give it to this user, with mode 0700");
 }
 
+// Root owns the entries that it has restored from a backup.
+Status check_earlier_accounts() {
+  const Fd accounts = geteuid() == 0 ? Fd() : open_accounts();
+  for (const std::string& name : names_in(accounts))
+    if (name != std::to_string(geteuid()) && user_of_entry(name.substr(0, name.find(k_moved))) &&
+        has_marks(accounts, name, geteuid()) && has_accounts()) {
+      const std::string path = std::string(k_accounts_directory) + '/' + name;
+      return failure(ErrorKind::refused, path + " has marks that this user has set under another number",
+                     "as root: mv -T " + path + ' ' + account_directory(geteuid()) +
+                         "; if they are of no use, remove it");
+    }
+  return {};
+}
+
 bool make_own_account() {
-  return has_accounts() && make_directory(account_directory(geteuid()), geteuid() == 0 ? 0711 : 0700) &&
-         check_own_account();
+  return has_accounts() && check_own_account() &&
+         make_directory(account_directory(geteuid()), geteuid() == 0 ? 0711 : 0700) && check_own_account();
 }
 
 std::optional<time_t> maintain_accounts(std::optional<time_t> checked) {
@@ -110,8 +147,7 @@ std::optional<time_t> maintain_accounts(std::optional<time_t> checked) {
     if (BootClock::now() >= limit) return std::nullopt;
     const auto uid = user_of_entry(name);
     if (uid && fstatat(accounts.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0 &&
-        is_planted(info, *uid) && unlinkat(accounts.get(), name.c_str(), AT_REMOVEDIR) != 0 &&
-        !clear_away(accounts.get(), name, info) && errno != ENOENT)
+        is_planted(info, *uid) && !free_entry(accounts, *uid, info))
       is_clean = false;
   }
   // Root has its entry before anybody else may create one.
@@ -141,13 +177,17 @@ Announcements read_announcements(std::optional<uid_t> user) {
   for (const uid_t uid : users) {
     const Fd account = open_account(uid);
     struct stat info {};
+    // A user namespace shows the entries of all other users as those of nobody.
+    if (!account && errno == EACCES && lstat(account_directory(uid).c_str(), &info) == 0 &&
+        (info.st_uid == uid || info.st_uid == k_nobody))
+      found.unread[uid] = "may not be opened by this process";
     if (!account || fstat(account.get(), &info) != 0) continue;
     std::vector<std::string> names = names_in(account, k_most_account_entries);
-    if (names.size() == k_most_account_entries) found.cut.push_back(uid);
+    if (names.size() == k_most_account_entries) found.unread[uid] = k_too_many_entries;
     std::ranges::sort(names);
     for (std::string& name : names)
       if (std::string path = text_of_link(account, name); path.starts_with('/'))
-        found.listed.push_back({uid, info.st_gid, std::move(path), std::move(name)});
+        found.listed[uid].push_back({uid, info.st_gid, std::move(path), std::move(name)});
   }
   return found;
 }
@@ -168,15 +208,8 @@ std::vector<std::string> expected_jobs(const Announcement& directory) {
   return jobs;
 }
 
-bool forget_expected_job(const Announcement& directory, const std::string& job, bool is_missing) {
-  if (unlinkat(open_expected_jobs(directory).get(), fnv_pair_hex(job).c_str(), 0) != 0) return false;
-  if (is_missing)
-    std::ignore = symlinkat("-", open_account(directory.uid).get(), (directory.name + k_forgotten).c_str());
-  return true;
-}
-
-bool is_forgotten(const Announcement& directory) {
-  return !text_of_link(open_account(directory.uid), directory.name + k_forgotten).empty();
+bool forget_expected_job(const Announcement& directory, const std::string& job) {
+  return unlinkat(open_expected_jobs(directory).get(), fnv_pair_hex(job).c_str(), 0) == 0;
 }
 
 }  // namespace klock

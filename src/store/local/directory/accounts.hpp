@@ -5,7 +5,7 @@
 //   UID/                    belongs to that user; mode 0700, or 0711 for root
 //     DIGEST                a symbolic link to the resolved path of a state directory
 //     DIGEST.expected/JOB   a link for each job with --expect in there; its text is "PREFIX<tab>NAME"
-//     DIGEST.forgotten      a link, once `jobs --forget` has named a job of the missing directory
+//     DIGEST.forgotten      a link of 0.7.0, which has no meaning
 //     klock/                the private state directory
 //     once/                 the account's pauses, as markers; all users may read root's, and obey them
 //
@@ -18,6 +18,7 @@
 
 #include <sys/types.h>
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -25,20 +26,25 @@
 namespace klock {
 
 inline constexpr char k_accounts_directory[] = "/var/lib/klock.all";
+inline constexpr uid_t k_nobody = 65534;
 inline constexpr char k_make_accounts[] = "as root: install -d -m 1777 /var/lib/klock.all";
 inline constexpr char k_open_accounts[] = "in a service, add ReadWritePaths=-/var/lib/klock.all";
 
 // Whether the directory exists, belongs to root, and has its mode.
 bool has_accounts();
 std::string account_directory(uid_t uid);
-// Errors: refused, if somebody else has created this user's entry.
+// Errors: refused, if somebody else has created this user's entry; without an entry, those of
+// check_earlier_accounts().
 Status check_own_account();
+// Errors: refused, if this user owns an entry with marks under another number, as after usermod and chown.
+Status check_earlier_accounts();
 // Returns false unless the entry is ours afterwards.
 bool make_own_account();
 
-// For root: creates the directory, and clears away the entries that users have created for others. Takes one
-// system call if the directory has not changed since `checked`, and otherwise a second at most. Returns the
-// date for the next call, if it has checked all entries.
+// For root: creates the directory, and clears away the entries that users have created for others. One with
+// marks stays where check_earlier_accounts() finds it. Takes one system call if the directory has not changed
+// since `checked`, and otherwise a second at most. Returns the date for the next call, if it has checked all
+// entries.
 std::optional<time_t> maintain_accounts(std::optional<time_t> checked);
 
 // The path of the link by which this user announces the state directory `path`.
@@ -54,9 +60,10 @@ struct Announcement {
 };
 
 struct Announcements {
-  std::vector<Announcement> listed;  // by user; two links may have the same path
-  std::vector<uid_t> cut;            // the users who have more than we read
+  std::map<uid_t, std::vector<Announcement>> listed;  // two links may have the same path
+  std::map<uid_t, std::string> unread;  // why the entry of a user is not listed, or only in part
 };
+inline constexpr char k_too_many_entries[] = "has too many entries";
 // Those of one user, or of all. Opens no state directory.
 Announcements read_announcements(std::optional<uid_t> user);
 
@@ -64,7 +71,6 @@ Announcements read_announcements(std::optional<uid_t> user);
 // is the text of a link. These functions are best effort, and the first takes one system call as a rule.
 void note_expected_job(const std::string& state_directory, const std::string& job, bool is_expected);
 std::vector<std::string> expected_jobs(const Announcement& directory);
-bool forget_expected_job(const Announcement& directory, const std::string& job, bool is_missing);
-bool is_forgotten(const Announcement& directory);
+bool forget_expected_job(const Announcement& directory, const std::string& job);
 
 }  // namespace klock

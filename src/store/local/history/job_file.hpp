@@ -19,6 +19,8 @@ class JobFile {
   Result<StoredJobs> read(const std::string& name) const;  // see JobStore::read_jobs(); creates no file
   off_t size() const;                                      // in bytes
   Result<bool> forget(const std::string& name) const;
+  bool is_full() const { return file_.examine_room().has_value(); }
+  const std::string& directory() const { return file_.directory(); }
   std::optional<Finding> examine() const {
     const auto fault = file_.examine();
     return fault ? fault : file_.examine_room();

@@ -24,6 +24,7 @@ class StateFile {
   // `subject` names the file in messages, such as "log". Touches no file.
   StateFile(const StateDirectory& directory, const char* name, const char* subject, IsOurs is_ours);
 
+  const std::string& directory() const { return directory_; }
   const std::string& path() const { return path_; }  // empty: there is no directory for the file
 
   struct Opened {

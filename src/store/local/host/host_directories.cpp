@@ -15,10 +15,11 @@
 #include <algorithm>
 #include <array>
 #include <climits>
-#include <set>
 
 namespace klock {
 namespace {
+
+constexpr std::size_t k_most_directories = 256;  // of one user
 
 // Root's pauses have the mode of markers in a shared directory, so that every user can read them.
 Markers pauses_of_account() {
@@ -84,12 +85,41 @@ std::vector<std::string> HostDirectories::expected_names(const Announcement& dir
 }
 
 void HostDirectories::note_missing(const Announcement& directory, const Error& error) {
-  if (!missing_.emplace(std::pair(directory.uid, directory.name), error).second) return;
-  std::vector<std::string> expected = expected_names(directory);
-  const bool is_gone = error.kind == ErrorKind::no_file;
-  if (is_gone && expected.empty() && is_forgotten(directory)) return;
-  news_.push_back({directory.uid, directory.path, error.what, is_gone,
-                   account_directory(directory.uid) + '/' + directory.name, std::move(expected)});
+  using Cause = MissingDirectory::Cause;
+  if (missing_.emplace(std::pair(directory.uid, directory.name), error).second)
+    news_.push_back({directory.uid, directory.path, error.what,
+                     error.kind == ErrorKind::no_file ? Cause::gone : Cause::unreadable,
+                     expected_names(directory)});
+}
+
+void HostDirectories::note_unread_entry(uid_t uid, const std::string& why) {
+  if (missing_.emplace(std::pair(uid, ""), Error{ErrorKind::system, why}).second)
+    news_.push_back({uid, account_directory(uid), why, MissingDirectory::Cause::unread_entry, {}});
+}
+
+// The jobs with an expectation in the user's directories that are not missing.
+std::set<std::string> HostDirectories::expected_elsewhere(uid_t uid) const {
+  std::set<std::string> names;
+  Announcements found = read_announcements(uid);
+  for (const Announcement& directory : found.listed[uid])
+    if (!missing_.contains({uid, directory.name}))
+      for (std::string& name : expected_names(directory)) names.insert(std::move(name));
+  return names;
+}
+
+std::vector<MissingDirectory> HostDirectories::take_missing() {
+  std::vector<MissingDirectory> news;
+  std::map<uid_t, std::set<std::string>> elsewhere;
+  for (MissingDirectory& directory : std::exchange(news_, {})) {
+    const bool is_gone = directory.cause == MissingDirectory::Cause::gone;
+    if (is_gone && !directory.expected.empty()) {
+      if (!elsewhere.contains(directory.uid)) elsewhere[directory.uid] = expected_elsewhere(directory.uid);
+      std::erase_if(directory.expected,
+                    [&](const auto& name) { return elsewhere[directory.uid].contains(name); });
+    }
+    if (!is_gone || !directory.expected.empty()) news.push_back(std::move(directory));
+  }
+  return news;
 }
 
 std::vector<VisitResult> HostDirectories::noted(std::span<const Announcement> directories,
@@ -99,17 +129,37 @@ std::vector<VisitResult> HostDirectories::noted(std::span<const Announcement> di
   return results;
 }
 
+// For an account that has used and removed many homes, as one that runs tests does.
+void HostDirectories::drop_gone(uid_t uid, std::vector<Announcement>& directories) {
+  const bool is_first = !dropped_.contains(uid);
+  auto& dropped = dropped_[uid];
+  const auto look = [](const StateDirectory&) { return std::vector<std::string>(); };
+  const auto results =
+      is_first ? read_in_turn(directories, look, k_time_to_answer) : std::vector<VisitResult>();
+  for (std::size_t i = 0; i < results.size(); ++i)
+    if (!results[i] && results[i].error().kind == ErrorKind::no_file) {
+      note_missing(directories[i], results[i].error());
+      dropped.emplace(directories[i].name, directories[i]);
+    }
+  std::erase_if(directories, [&](const Announcement& directory) { return dropped.contains(directory.name); });
+}
+
 // A directory that has failed once is not asked again, unless it was only gone.
 std::vector<Announcement> HostDirectories::directories_of(std::optional<uid_t> user) {
   if (!has_view()) return {};
   Announcements found = read_announcements(geteuid() == 0 ? user : geteuid());
-  for (const uid_t uid : found.cut)
-    note_missing({uid, 0, account_directory(uid)}, {ErrorKind::system, "has too many entries"});
-  std::erase_if(found.listed, [this](const Announcement& directory) {
-    const auto known = missing_.find({directory.uid, directory.name});
-    return known != missing_.end() && known->second.kind != ErrorKind::no_file;
-  });
-  return std::move(found.listed);
+  for (const auto& [uid, why] : found.unread) note_unread_entry(uid, why);
+  std::vector<Announcement> all;
+  for (auto& [uid, directories] : found.listed) {
+    if (directories.size() > k_most_directories) drop_gone(uid, directories);
+    if (directories.size() > k_most_directories) note_unread_entry(uid, k_too_many_entries);
+    for (Announcement& directory :
+         std::span(directories).first(std::min(directories.size(), k_most_directories)))
+      if (const auto known = missing_.find({uid, directory.name});
+          known == missing_.end() || known->second.kind == ErrorKind::no_file)
+        all.push_back(std::move(directory));
+  }
+  return all;
 }
 
 std::vector<Announcement> HostDirectories::other_directories_of(std::optional<uid_t> user) {
@@ -144,6 +194,10 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
         wanted[others[i].uid].missing.push_back(others[i]);
     }
   }
+  for (const auto& [uid, dropped] : dropped_)
+    for (const auto& [name, directory] : dropped)
+      if (user.value_or(uid) == uid && std::ranges::any_of(expected_names(directory), is_wanted))
+        wanted[uid].missing.push_back(directory);
   if (has_directory && wanted.contains(geteuid()))
     wanted[geteuid()].present.push_back({geteuid(), getegid(), state_.path, fnv_pair_hex(state_.path)});
   std::vector<UserStore> stores;

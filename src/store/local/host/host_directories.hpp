@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <map>
+#include <set>
 
 namespace klock {
 
@@ -20,10 +21,11 @@ class HostDirectories final : public HostStore {
 
   Status check_account() override;
   Status check_place() override;
+  Status check_earlier_number() const override { return has_view() ? check_earlier_accounts() : Status(); }
   bool has_view() const override;
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
   std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) override;
-  std::vector<MissingDirectory> take_missing() override { return std::exchange(news_, {}); }
+  std::vector<MissingDirectory> take_missing() override;
 
   // Call it before writing to the state directory. Creates and announces that directory, and lets root
   // maintain the accounts. Best effort.
@@ -48,6 +50,9 @@ class HostDirectories final : public HostStore {
   std::vector<VisitResult> noted(std::span<const Announcement> directories, std::vector<VisitResult> results);
 
  private:
+  void drop_gone(uid_t uid, std::vector<Announcement>& directories);
+  std::set<std::string> expected_elsewhere(uid_t uid) const;
+  void note_unread_entry(uid_t uid, const std::string& why);
   std::vector<Announcement> directories_of(std::optional<uid_t> user);
   std::vector<Announcement> other_directories_of(std::optional<uid_t> user);
   std::vector<std::string> expected_names(const Announcement& directory) const;
@@ -58,7 +63,8 @@ class HostDirectories final : public HostStore {
   const std::string prefix_;
   std::atomic<bool> is_announced_ = state_.announced.has_value();
   bool has_tried_ = false;
-  std::map<std::pair<uid_t, std::string>, Error> missing_;  // by the user and the announcement
+  std::map<std::pair<uid_t, std::string>, Error> missing_;        // by the user and the announcement
+  std::map<uid_t, std::map<std::string, Announcement>> dropped_;  // by drop_gone(); by the announcement
   std::vector<MissingDirectory> news_;
 };
 

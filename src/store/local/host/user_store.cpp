@@ -84,12 +84,20 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     return write([&](auto& directory) { return JobFile(directory, host_.prefix()).append(name, lines); });
   }
+  std::vector<std::string> full_directories() override {
+    const auto all =
+        read(yes_or_no([&](auto& directory) { return JobFile(directory, host_.prefix()).is_full(); }));
+    std::vector<std::string> paths;
+    for (std::size_t i = 0; i < all.size(); ++i)
+      if (!all[i].empty()) paths.push_back(directories_.present[i].path);
+    return paths;
+  }
   Result<bool> forget_job(const std::string& name, Instant) override {
     KLOCK_TRY(was_there,
               change([&](auto& directory) { return JobFile(directory, host_.prefix()).forget(name); }));
     for (const auto* some : {&directories_.present, &directories_.missing})
       for (const Announcement& directory : *some)
-        was_there |= forget_expected_job(directory, host_.text_of_job(name), some == &directories_.missing);
+        was_there |= forget_expected_job(directory, host_.text_of_job(name));
     return was_there;
   }
 

@@ -17,12 +17,12 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <climits>
 #include <map>
 
 namespace klock {
 namespace {
 
-constexpr Duration k_time_to_answer = std::chrono::seconds(2);
 constexpr Duration k_time_for_one_reader = std::chrono::milliseconds(250);
 constexpr std::size_t k_most_answer_bytes = std::size_t{16} << 20;
 constexpr std::size_t k_most_visitors = 128;
@@ -49,6 +49,16 @@ Fd open_component(const Announcement& directory, const Fd& parent, const std::st
   return next;
 }
 
+// Since version 257, systemd gives the directory of a service with DynamicUser= to nobody, and maps it to the
+// service's user inside the sandbox. Only systemd can make such users, and such directories.
+bool may_be_mapped(const Announcement& directory, const Fd& place) {
+  constexpr uid_t k_first_dynamic_user = 61184, k_last_dynamic_user = 65519;
+  std::array<char, PATH_MAX> path{};
+  return directory.uid >= k_first_dynamic_user && directory.uid <= k_last_dynamic_user && act_as(0, 0) &&
+         fchdir(place.get()) == 0 && getcwd(path.data(), path.size()) != nullptr &&
+         std::string_view(path.data()).starts_with("/var/lib/private/");
+}
+
 Status enter_directory(const Announcement& directory) {
   if (!act_as(directory.uid, directory.gid)) return system_failure("cannot be read as its user", errno);
   Fd place(open("/", O_PATH | O_DIRECTORY | O_CLOEXEC));
@@ -58,8 +68,11 @@ Status enter_directory(const Announcement& directory) {
   if (!place && errno == EACCES) return failure(ErrorKind::no_file, "is out of reach");
   struct stat info {};
   if (!place || fstat(place.get(), &info) != 0) return system_failure("cannot be opened", errno);
-  if (info.st_uid != directory.uid) return failure(ErrorKind::no_file, "belongs to another user");
-  if (fchdir(place.get()) != 0) return system_failure("cannot be opened", errno);
+  const bool is_mapped = info.st_uid == k_nobody && may_be_mapped(directory, place);
+  if (info.st_uid != directory.uid && !is_mapped)
+    return failure(ErrorKind::no_file, "belongs to another user");
+  if ((is_mapped && !act_as(k_nobody, k_nobody)) || fchdir(place.get()) != 0)
+    return system_failure("cannot be opened", errno);
   return {};
 }
 
@@ -186,17 +199,21 @@ std::vector<VisitResult> visit_each(Directories directories, const Visitor& visi
   return results;
 }
 
+std::vector<VisitResult> read_in_turn(Directories directories, const Visitor& visitor, Duration time) {
+  std::vector<VisitingChild> reader;
+  reader.push_back(start_visits(directories, visitor));
+  std::map<uid_t, std::size_t> sizes;
+  collect_answers(reader, time, sizes);
+  std::vector<VisitResult> results;
+  for (const std::string& answer : texts_with_lengths(reader.front().bytes))
+    results.push_back(result_in_answer(answer));
+  return results;
+}
+
 // One process reads as many as it can. Each of the rest gets its own, so that their waits overlap.
 std::vector<VisitResult> read_each(Directories directories, const Visitor& visitor) {
   std::vector<VisitResult> results;
-  if (directories.size() > 1) {
-    std::vector<VisitingChild> reader;
-    reader.push_back(start_visits(directories, visitor));
-    std::map<uid_t, std::size_t> sizes;
-    collect_answers(reader, k_time_for_one_reader, sizes);
-    for (const std::string& answer : texts_with_lengths(reader.front().bytes))
-      results.push_back(result_in_answer(answer));
-  }
+  if (directories.size() > 1) results = read_in_turn(directories, visitor, k_time_for_one_reader);
   std::ranges::move(visit_each(directories.subspan(results.size()), visitor), std::back_inserter(results));
   return results;
 }

@@ -4,11 +4,14 @@
 
 #include "store/local/directory/accounts.hpp"
 #include "store/local/directory/state_directory.hpp"
+#include "util/clock.hpp"
 
 #include <functional>
 #include <span>
 
 namespace klock {
+
+inline constexpr Duration k_time_to_answer = std::chrono::seconds(2);
 
 // What a visit has found. Errors: no_file if the directory is gone or out of reach; system otherwise. Their
 // text continues the words "the state directory PATH".
@@ -25,6 +28,11 @@ bool is_yes(const VisitResult& result);
 // The work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
 // Precondition: the directories are ours, or we are root.
 std::vector<VisitResult> visit_each(std::span<const Announcement> directories, const Visitor& visitor);
+
+// Visits one directory after another in a single process, and returns the results that it gets within `time`.
+// Precondition: `directories` is not empty.
+std::vector<VisitResult> read_in_turn(std::span<const Announcement> directories, const Visitor& visitor,
+                                      Duration time);
 
 // Like visit_each(), but much faster for many directories. It may repeat a visit, so `visitor` must only
 // read.

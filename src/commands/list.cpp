@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock list`: shows the locks that are held or waited for, one in each line.
 #include "app/context.hpp"
-#include "app/lookup/lock_pattern.hpp"
+#include "app/jobs/lock_pattern.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"

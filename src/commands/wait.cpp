@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock wait`: waits until a lock is free, without taking it.
+#include "app/jobs/lock_pattern.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/lock_pattern.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/wait/wait_progress.hpp"

@@ -133,7 +133,12 @@ Status ItemLine::check_habits(const EachRequest& request) const {
   };
   if (std::ranges::count(request.command, ":::") + std::ranges::count(request.command, "::::") > 0)
     return refuse("klock takes no items after ::: or ::::", "pass them on standard input, one per line");
-  if (!request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty())
+  const bool is_item_a_program =
+      !request.command.empty() && !request.has_double_dash && !words_[0].placeholders.empty();
+  if (is_item_a_program && words_[0].text.find_first_of(" =") != std::string::npos)
+    return refuse("the command's first word would be the name of a program, and has the item in it",
+                  k_shell_command_hint);
+  if (is_item_a_program)
     return refuse(
         "'" + request.name + "' was taken as the batch's name, so each item would run as a program",
         "write 'klock each NAME " + request.name + " ...', or put -- before a command that is the item");

@@ -11,6 +11,8 @@
 
 namespace klock {
 
+inline constexpr char k_shell_command_hint[] = "for a shell command use -c, as in -c 'load {} >{}.log'";
+
 class ItemLine {
  public:
   // `shell` is the program that runs the string of -c. Errors: usage, for a line that cannot mean what it

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/start_hint.hpp"
 
+#include "app/items/item_line.hpp"
 #include "output/shell_quote.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/program.hpp"
@@ -49,7 +50,7 @@ std::string shell_syntax_hint(const std::string& word, Caller caller) {
   else if (word.find('=') < word.find('/') && !word.starts_with('-'))
     hint = "to set a variable, write env " + shell_word(word) + " COMMAND, or use -c";
   if (caller == Caller::run || hint.empty()) return hint;
-  return "for a shell command use -c, as in -c 'load {} >{}.log'";
+  return k_shell_command_hint;
 }
 
 // Returns the script's #! line without the "#!", or "" if the program is not a script.

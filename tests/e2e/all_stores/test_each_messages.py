@@ -87,7 +87,7 @@ def test_the_check_of_a_late_batch_ends_with_the_counts_and_the_last_failure(any
 
 @pytest.mark.every_case
 @pytest.mark.parametrize("words, cause", [
-    (["load -ps3cret {}"], "cannot run the command: No such file or directory"), (["./s3cret-plain"], "cannot run the command: Permission denied"),
+    (["--", "load -ps3cret {}"], "cannot run the command: No such file or directory"), (["./s3cret-plain"], "cannot run the command: Permission denied"),
     (["./s3cret-foreign"], "the command could not be started: No such file or directory"), (["./s3cret-crlf"], "exit 127"),
     (["-c", "echo s3cret; kill -KILL $$"], "signal KILL"), (["--max-hold", "0.1", "-c", "sleep 1000 # s3cret"], "(--max-hold)")])
 def test_a_stored_cause_has_no_word_of_the_command_or_its_output(on_local, words, cause):

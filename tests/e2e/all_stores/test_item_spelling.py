@@ -78,7 +78,7 @@ def test_a_file_a_pattern_and_a_key_keep_their_meaning(on_local):
     record_batch(on_local, "n:1")
     on_local.let("n:a b")
     assert on_local.state("n:a b")["name"].startswith("flock:") and on_local.state("n:ä", "--key", "k")["key"] == "k"
-    assert on_local.state("n:*")["name"] == "n:*"
+    assert on_local.state("n:*")["name"] == "n:1"
     assert [on_local.run("pause", "--for", "1h", pattern).out for pattern in ("n:*", "n:[12]")] == ["n:1\n"] * 2
     assert each.run(on_local, ["*", "[12]"], "true").status == 0
 

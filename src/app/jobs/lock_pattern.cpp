@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/lookup/lock_pattern.hpp"
+#include "app/jobs/lock_pattern.hpp"
 
 #include "app/jobs/job_lookup.hpp"
 #include "app/jobs/user_jobs.hpp"

@@ -121,7 +121,7 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (has_key && !settings.on_gone.given()) settings.on_gone.value = OnGone::lost;
   Context context;
   context.say = Messenger(settings.verbosity.value);
-  if (auto doubt = doubt_of_sudo(flags, settings)) settings.doubts.push_back(*std::move(doubt));
+  if (auto doubt = doubt_of_sudo(flags, settings, has_key)) settings.doubts.push_back(*std::move(doubt));
   // With klock flock the file excludes, wherever the store is.
   if (auto doubt = subcommand == "flock" ? std::nullopt : doubt_of_sandbox(settings))
     settings.doubts.push_back(*std::move(doubt));

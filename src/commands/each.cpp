@@ -139,6 +139,13 @@ Result<ExitResult> record_refused_list(const EachRequest& request, const Context
   return ExitResult{outcome.report.exit_status};
 }
 
+// The refusals that need no list.
+Status check_work(const EachRequest& request, const Context& context) {
+  if (request.clear) return {};
+  if (request.shell_command) KLOCK_CHECK(marking_shell_command(*request.shell_command));
+  return check_earlier_number(context);
+}
+
 Result<ExitResult> perform_call(const EachRequest& request, const Context& context) {
   KLOCK_TRY(line, ItemLine::parse(request, users_shell()));
   if (const Capabilities& store = context.store->capabilities(); store.no_shared)
@@ -151,8 +158,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
     return drain_calls(*request.drain, context, names.batch()).transform([](int status) {
       return ExitResult{status};
     });
-  if (request.shell_command && !request.clear) KLOCK_CHECK(marking_shell_command(*request.shell_command));
-  if (!request.clear) KLOCK_CHECK(check_earlier_number(context));
+  KLOCK_CHECK(check_work(request, context));
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   const auto list = read_list(STDIN_FILENO, request.null, [&] {
     if (speaks_to_terminal(context.say))

@@ -44,9 +44,9 @@ bool ends_in_variable(std::string_view text) {
   return percent_encode_except(name, "_") == name && name.find_first_of("0123456789") != 0;
 }
 
-// Without quotes, an item could continue the name of a variable, or be the number of a descriptor.
+// Without quotes, an item could continue the name of a variable or a user, or be the number of a descriptor.
 bool is_safe_without_quotes(std::string_view before, std::string_view after) {
-  return !ends_in_variable(before) &&
+  return !ends_in_variable(before) && !before.ends_with('~') &&
          !(before.ends_with(' ') && (after.starts_with('<') || after.starts_with('>')));
 }
 

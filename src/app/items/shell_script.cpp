@@ -36,7 +36,11 @@ std::size_t script_of_posix_shell(std::span<const std::string> words, std::size_
 }
 
 // The same for a shell whose options may come later, as in `docker run --entrypoint sh IMAGE -ec SCRIPT`.
+// The options after the path of a script are that script's.
 std::size_t script_of_distant_shell(std::span<const std::string> words, std::size_t shell) {
+  if (const std::string_view next = shell + 1 < words.size() ? std::string_view(words[shell + 1]) : "";
+      next.starts_with('/') || next.starts_with("./") || next.ends_with(".sh"))
+    return words.size();
   for (std::size_t at = shell + 1; at < words.size(); ++at)
     if (const std::string& word = words[at]; word.starts_with('-') && word.find('c') != word.npos &&
                                              word.find_first_not_of("aceilouvx", 1) == word.npos)
@@ -90,7 +94,7 @@ class ScriptReader {
     const bool has_bar = rest_.find('|') != rest_.npos;
     commands(false);
     if (is_unbalanced_) doubt(0, found_.size());
-    pipelines_.has_any |= is_unbalanced_ && has_bar;
+    if (is_unbalanced_ && has_bar) ++pipelines_.bars;
     return {std::move(found_), pipelines_};
   }
 
@@ -102,6 +106,7 @@ class ScriptReader {
     std::vector<std::string> words = {};                           // without their quotes
     std::vector<std::pair<std::size_t, std::size_t>> ranges = {};  // of the placeholders of each word
     std::optional<std::string> writer = {};  // after a |: the first word of the pipeline
+    bool is_second = false;                  // in its pipeline
     bool is_pattern = false;                 // the words are the patterns of a branch of `case`
   };
 
@@ -163,24 +168,36 @@ class ScriptReader {
     } else if (take(";;&") || take(";;") || take(";&")) {
       end(command);
       command.is_pattern = true;
-    } else if (!take("||") && next() == "|" && !is_in_test_) {
+    } else if (!take("||") && next() == "|") {
       take("&");
-      pipelines_.has_any = true;
+      ++pipelines_.bars;
+      const bool is_second = !command.writer;
       std::string writer = command.writer.value_or(command.words.empty() ? "" : command.words.front());
       end(command);
-      command.writer = std::move(writer);
+      command = {.writer = std::move(writer), .is_second = is_second};
     } else {
       end(command);
     }
   }
 
+  // Arithmetic ends in )) as it begins with ((. Anything else, such as ((a; b) | c), is a subshell.
+  bool is_at_arithmetic() const {
+    int open = 0;
+    const auto end =
+        std::ranges::find_if(rest_, [&](char c) { return (open += int{c == '('} - int{c == ')'}) == 0; });
+    return rest_.end() - end < 2 || end[1] == ')';
+  }
+
   void parentheses(std::optional<std::string> writer = {}) {
+    const std::size_t first = found_.size();
+    const bool is_double = is_at("(");
     if (++depth_ > k_deepest)
       is_lost_ = is_unbalanced_ = true;
-    else if (is_at("("))
+    else if (is_double && is_at_arithmetic())
       expression(")");
     else
       commands(true, std::move(writer));
+    if (is_double) doubt(first, found_.size());
     --depth_;
   }
 
@@ -209,10 +226,13 @@ class ScriptReader {
   }
 
   void end(Command& command) {
-    const auto [words, ranges, writer, is_pattern] = std::exchange(command, {});
+    const auto [words, ranges, writer, is_second, is_pattern] = std::exchange(command, {});
     if (words.empty()) return;
-    pipelines_.feeds_quiet_grep |=
-        writer && !has_item("echo, printf", base_name(*writer)) && is_quiet_grep(words);
+    if (writer && is_quiet_grep(words)) {
+      const bool is_text = has_item("echo, printf", base_name(*writer));
+      pipelines_.feeds_quiet_grep |= !is_text;
+      if (is_text && is_second) ++pipelines_.searches_of_text;
+    }
     pipelines_.sets_pipefail |=
         has_item("set, shopt, setopt, unsetopt", words.front()) && std::ranges::count(words, "pipefail") > 0;
     const std::vector<Reader> readers = readers_of(words);

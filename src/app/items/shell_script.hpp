@@ -48,9 +48,10 @@ struct Placeholder {
 };
 
 struct Pipelines {
-  bool has_any = false;
-  bool feeds_quiet_grep = false;  // one ends in grep -q, and does not begin with echo or printf
-  bool sets_pipefail = false;     // or unsets it
+  std::size_t bars = 0;
+  std::size_t searches_of_text = 0;  // the bars directly between echo or printf and grep -q
+  bool feeds_quiet_grep = false;     // one ends in grep -q, and does not begin with echo or printf
+  bool sets_pipefail = false;        // or unsets it
 };
 
 // The placeholders of a word that no known shell reads, in their order. No text of `texts` is empty.

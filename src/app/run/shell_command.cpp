@@ -45,21 +45,26 @@ std::vector<std::string> shell_command(const std::string& text) {
 }
 
 bool needs_pipefail(std::string_view text) {
-  return pipelines_in_script(text).has_any && is_posix_shell(users_shell());
+  const Pipelines pipelines = pipelines_in_script(text);
+  return pipelines.bars > pipelines.searches_of_text && is_posix_shell(users_shell());
 }
 
 Result<std::vector<std::string>> marking_shell_command(const std::string& text) {
   using Argv = std::vector<std::string>;
-  if (!needs_pipefail(text)) return shell_command(text);
-  if (const Pipelines pipelines = pipelines_in_script(text);
-      pipelines.feeds_quiet_grep && !pipelines.sets_pipefail)
+  const std::string shell = users_shell();
+  const Pipelines pipelines = pipelines_in_script(text);
+  // Whoever sees a bar may have written `set +o pipefail`, which dash refuses.
+  const bool has_bar = pipelines.bars > 0 || (pipelines.sets_pipefail && text.find('|') != text.npos);
+  if (!has_bar || !is_posix_shell(shell)) return shell_command(text);
+  if (pipelines.feeds_quiet_grep && !pipelines.sets_pipefail)
     return failure(ErrorKind::usage,
                    "the string of -c gets pipefail, with which a pipeline into grep -q can fail although "
                    "grep finds its text",
                    "write 'grep ... >/dev/null' in place of -q, or begin the string with 'set +o pipefail;'");
-  const std::string shell = users_shell();
+  // With pipefail, even echo can fail because grep -q has found its text.
+  const char* const option = needs_pipefail(text) ? "-o" : "+o";
   static const bool needs_bash = lacks_pipefail(shell);
-  if (!needs_bash) return Argv{shell, "-o", "pipefail", "-c", text};
+  if (!needs_bash) return Argv{shell, option, "pipefail", "-c", text};
   const auto bash = find_program("bash");
   if (!std::holds_alternative<std::string>(bash))
     return failure(
@@ -67,7 +72,7 @@ Result<std::vector<std::string>> marking_shell_command(const std::string& text) 
         shell + " has no pipefail, and there is no bash, so a failed pipeline would be marked as done",
         "install bash, or set SHELL to a shell with pipefail");
   // With these options, echo and braces mean what they do in dash.
-  return Argv{std::get<std::string>(bash), "--posix", "-O", "xpg_echo", "+B", "-o", "pipefail", "-c",
+  return Argv{std::get<std::string>(bash), "--posix", "-O", "xpg_echo", "+B", option, "pipefail", "-c",
               k_echo_of_dash + text,       shell};
 }
 

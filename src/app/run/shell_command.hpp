@@ -15,7 +15,8 @@ std::string users_shell();
 // The argv that runs `text` with that shell.
 std::vector<std::string> shell_command(const std::string& text);
 
-// Whether marking_shell_command() sets pipefail: `text` has a pipeline, and the shell is of the POSIX family.
+// Whether marking_shell_command() sets pipefail: `text` has another pipeline than `echo ... | grep -q`, and
+// the shell is of the POSIX family.
 bool needs_pipefail(std::string_view text);
 
 // Like shell_command(), for work that gets a marker if it exits with 0, so that a failed pipeline must fail.

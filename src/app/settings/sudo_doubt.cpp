@@ -29,13 +29,14 @@ void add_callers_file(const std::string& path, RawValues& values) {
 
 }  // namespace
 
-std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings) {
+std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings, bool has_key) {
   const auto caller = to_number<uid_t>(variable_text("SUDO_UID"));
   // --url says all about this host, but a server still needs its prefix.
   const bool is_stated = settings.url_text.origin == Origin::flag;
   if (!caller || settings.url_text.origin == Origin::hold ||
       (is_stated && std::holds_alternative<LocalUrl>(settings.url)))
     return std::nullopt;
+  if (has_key && settings.url_text.given()) return std::nullopt;  // --key has no prefix
   const std::vector<ProcessFacts> ancestors = ancestor_processes();
   const auto sudo = std::ranges::find(ancestors, "sudo", &ProcessFacts::name);
   const auto of_caller = [&](const char* variable) {

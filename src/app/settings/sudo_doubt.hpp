@@ -9,6 +9,6 @@ namespace klock {
 
 // Under sudo it reads /proc and a file in the caller's home. Only root can see the variables that sudo has
 // dropped.
-std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings);
+std::optional<StoreDoubt> doubt_of_sudo(const RawValues& flags, const Settings& settings, bool has_key);
 
 }  // namespace klock

@@ -164,6 +164,10 @@ def test_a_pipeline_means_the_same_as_in_dash(on_local):
     assert [on_local.run("run", *once, "n", "-c", text, env={"SHELL": "/bin/dash"}).out for once in ((), ONCE)] == ["a\tb {1,2} /bin/dash 0\n"] * 2
 
 
+def test_a_string_that_turns_pipefail_off_for_the_bar_of_a_pattern_runs_under_dash(on_local):
+    assert on_local.run("run", *ONCE, "n", "-c", "set +o pipefail; case a in a|b) echo y; esac", env={"SHELL": "/bin/dash"}).out == "y\n"
+
+
 def test_status_141_names_pipefail(on_local):
     for done, status in (on_local.run("run", *ONCE, "n", "-c", "yes | head -n 1"), 141), (each.run(on_local, "a", "-c", "yes | head -n 1"), 123):
         assert done.status == status and "141" in done.err and "set +o pipefail" in done.err

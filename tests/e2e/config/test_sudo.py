@@ -43,3 +43,4 @@ def test_a_dropped_prefix_is_refused_also_if_a_url_is_set(sudo, host, redis):
     for options in ["--config", "own.toml"], ["--url", redis.url]:
         assert "sudo has dropped KLOCK_PREFIX" in sudo(*options, env={"KLOCK_PREFIX": "app:"})
         assert (sudo(*options, "--prefix", "klock:", env={"KLOCK_PREFIX": "app:"}), sudo(*options, env={"KLOCK_URL": URL})) == ("", "")
+        assert sudo(*options, "--key", "k", env={"KLOCK_PREFIX": "app:"}) == ""

@@ -21,6 +21,7 @@ DIFFERENCES = {
     "a failed pipeline fails": ("(exit 3) | cat", MARKED, BOTH, 3, ""),
     "also in quotes": ('n="$( (exit 3) | wc -l)"', MARKED, BOTH, 3, ""),
     "also in backquotes": ('n="`(exit 3) | wc -l`"', MARKED, BOTH, 3, ""),
+    "also in a subshell that begins with one": ("((exit 3) | cat) 2>&1", MARKED, BOTH, 3, ""),
     "also in a branch of case": ("case a in a|b) (exit 3) | cat;; esac", MARKED, BOTH, 3, ""),
     "a writer fails if head cuts it off": ("zcat app.log.gz | head -n 1", MARKED, BOTH, 141, "ERROR ssh first\n"),
     "a pipeline into grep -q is refused": ("if zcat app.log.gz | grep -q ERROR; then echo found; fi", MARKED, BOTH, 64, ""),

@@ -83,7 +83,7 @@ TEST(ItemLine, APlainItemGetsNoQuotesIfTheShellMayBeOnlyAnArgument) {
   EXPECT_EQ(expanded(line_of("useradd\t-s\t/bin/bash\t-c\tStudent {} <{}>"), "ann"),
             "useradd\t-s\t/bin/bash\t-c\tStudent ann <ann>");
   EXPECT_EQ(expanded(line_of("sh\t-c\tx {}"), "ann"), "sh\t-c\tx 'ann'");
-  EXPECT_EQ(expanded(line_of("sudo\tsh\t-c\tx $dir{} {}>f"), "2"), "sudo\tsh\t-c\tx $dir'2' '2'>f");
+  EXPECT_EQ(expanded(line_of("sudo\tsh\t-c\tx $dir{} ~{} {}>f"), "2"), "sudo\tsh\t-c\tx $dir'2' ~'2' '2'>f");
   EXPECT_EQ(expanded(line_of("sudo\tsh\t-c\tx {/} y"), "a/"), "sudo\tsh\t-c\tx '' y");
 }
 

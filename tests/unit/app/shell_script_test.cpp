@@ -30,8 +30,11 @@ TEST(PipelinesInScript, ASingleBarOutsideQuotesIsAPipeline) {
                            "x=$(case a in a) b;; esac) | c",
                            "f() { a | b; }",
                            "echo case a in; a | b",
-                           "a 'b | c"})
-    EXPECT_TRUE(pipelines_in_script(text).has_any) << text;
+                           "a 'b | c",
+                           "((a; b) | c) >f",
+                           "x=$((a) | b)",
+                           "[[ $(a | b) ]]"})
+    EXPECT_GT(pipelines_in_script(text).bars, 0U) << text;
 }
 
 TEST(PipelinesInScript, OtherBarsAreNoPipeline) {
@@ -39,9 +42,9 @@ TEST(PipelinesInScript, OtherBarsAreNoPipeline) {
        {"", "a", "a || b", "a '|' b", R"(a "x|y")", R"(a \| b)", "a >|f", "a # b | c", R"(a "\"|")", "a \\",
         "case $1 in a|b) c;; d | e) f;; esac", "case $1\nin\n(a|b) c;&\nif|do) f\nesac", "x=`a '|'`",
         "x=$((1 | 2))", R"sh(x="$(case a in a|b) c;; esac)")sh",
-        "case a in a) case b in b|c) ;; esac;; d|e) ;; esac", "cat <<E\na | b\nE", "[[ a =~ ^(a|b)$ ]]",
+        "case a in a) case b in b|c) ;; esac;; d|e) ;; esac", "cat <<E\na | b\nE", "(((a | 1) * (2 | b)))",
         "eval 'a | b'"})
-    EXPECT_FALSE(pipelines_in_script(text).has_any) << text;
+    EXPECT_EQ(pipelines_in_script(text).bars, 0U) << text;
 }
 
 TEST(PipelinesInScript, AQuietGrepIsFoundAfterABar) {

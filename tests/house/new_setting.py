@@ -27,7 +27,7 @@ KLOCK_SETTING(Flavour, flavour,
 # What `klock list` runs of the code that knows the members of Settings. The rest comes from the built modules, where
 # Settings is a member short: so no other subcommand may be run.
 COMPILED = ("config/setting_table.cpp", "config/settings.cpp", "config/sources.cpp", "app/context.cpp",
-            "commands/list.cpp")
+            "app/jobs/lock_pattern.cpp", "commands/list.cpp")
 
 
 def link_command():

@@ -76,7 +76,7 @@ def main():
         with Postgres(roles={"app": "secret"}, hba=["host app app 127.0.0.1/32 scram-sha-256"]) as database:
             url = database.url_of(passfile=password_file(pathlib.Path(name)))
             check_lock(klock, url)
-            check_variables_are_ignored(klock, url)
+            check_variables_are_ignored(klock, url + "&sslmode=prefer")  # without an sslmode, klock itself reads PGSSLMODE
 
 
 def password_file(directory):

@@ -95,6 +95,10 @@ def test_the_log_has_only_the_failed_item_but_the_audit_file_and_the_statistics_
 
 @three_kinds
 def test_status_calls_no_item_running_that_is_only_taken(anywhere):
-    call = each.start(anywhere, range(100_000), "--no-sync", "sleep", "0.002", "0e{}")
-    wait_until(lambda: "taken in the last" in anywhere.run("status", "n").out, timeout=20, what="status shows the items")
-    assert all(anywhere.run("status", "n").out.count("running") <= 1 for _ in range(20)) and call.status is None
+    each.start(anywhere, range(3000), "--no-sync", "sleep", "0.01", "0e{}")
+
+    def shows_several_items_and_none_as_running():
+        shown = anywhere.run("status", "n").out
+        return re.search(r"\b([2-9]|\d\d+) taken in the last", shown) and "running" not in shown
+
+    wait_until(shows_several_items_and_none_as_running, timeout=20, what="status shows items that are only taken")

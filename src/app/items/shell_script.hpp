@@ -52,6 +52,9 @@ struct Pipelines {
   std::size_t searches_of_text = 0;  // the bars directly between echo or printf and grep -q
   bool feeds_quiet_grep = false;     // one ends in grep -q, and does not begin with echo or printf
   bool sets_pipefail = false;        // or unsets it
+
+  // With pipefail, even echo can fail because grep -q has found its text.
+  bool need_pipefail() const { return bars > searches_of_text; }
 };
 
 // The placeholders of a word that no known shell reads, in their order. No text of `texts` is empty.

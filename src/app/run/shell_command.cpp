@@ -45,8 +45,7 @@ std::vector<std::string> shell_command(const std::string& text) {
 }
 
 bool needs_pipefail(std::string_view text) {
-  const Pipelines pipelines = pipelines_in_script(text);
-  return pipelines.bars > pipelines.searches_of_text && is_posix_shell(users_shell());
+  return pipelines_in_script(text).need_pipefail() && is_posix_shell(users_shell());
 }
 
 Result<std::vector<std::string>> marking_shell_command(const std::string& text) {
@@ -61,8 +60,7 @@ Result<std::vector<std::string>> marking_shell_command(const std::string& text) 
                    "the string of -c gets pipefail, with which a pipeline into grep -q can fail although "
                    "grep finds its text",
                    "write 'grep ... >/dev/null' in place of -q, or begin the string with 'set +o pipefail;'");
-  // With pipefail, even echo can fail because grep -q has found its text.
-  const char* const option = needs_pipefail(text) ? "-o" : "+o";
+  const char* const option = pipelines.need_pipefail() ? "-o" : "+o";
   static const bool needs_bash = lacks_pipefail(shell);
   if (!needs_bash) return Argv{shell, option, "pipefail", "-c", text};
   const auto bash = find_program("bash");

@@ -157,7 +157,8 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return jobs_.read(name);
   }
   std::vector<std::string> full_directories() override {
-    return std::vector(jobs_.is_full() ? 1 : 0, jobs_.directory());
+    if (!jobs_.is_full()) return {};
+    return {jobs_.directory()};
   }
   Status append_to_job(const std::string& name, const std::string& lines, Instant) override {
     KLOCK_CHECK(directory_->prepare());

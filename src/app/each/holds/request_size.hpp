@@ -25,18 +25,29 @@ class RequestSize {
       if (took > limit / 2) size_ = std::max<std::size_t>(std::min(size_, count) / 4, 1);
       return;
     }
-    latency_ = count <= k_few ? took : std::min(latency_, took);
-    const Duration room = count <= k_few ? limit / 2 : std::max(limit - latency_, Duration()) / 4;
-    const Duration used = std::max(count <= k_few ? took : took - latency_, Duration(1));
-    const auto fitting =
-        static_cast<std::size_t>((static_cast<Duration::rep>(count) * room + used - Duration(1)) / used);
-    if (count > k_few && used > room)
-      size_ = std::min(size_, std::max(fitting, k_few));
+    if (count <= k_few) {
+      latency_ = took;
+      return grow(count, fitting(count, took, limit / 2));
+    }
+    latency_ = std::min(latency_, took);
+    const Duration room = std::max(limit - latency_, Duration()) / 4;
+    const Duration used = std::max(took - latency_, Duration(1));
+    if (used > room)
+      size_ = std::min(size_, std::max(fitting(count, used, room), k_few));
     else
-      size_ = std::max(size_, std::min({fitting, 4 * count, most_}));
+      grow(count, fitting(count, used, room));
   }
 
  private:
+  // How many items fit into `room`, rounded up, if `count` of them have taken `used`.
+  static std::size_t fitting(std::size_t count, Duration used, Duration room) {
+    used = std::max(used, Duration(1));
+    return static_cast<std::size_t>((static_cast<Duration::rep>(count) * room + used - Duration(1)) / used);
+  }
+  void grow(std::size_t count, std::size_t fits) {
+    size_ = std::max(size_, std::min({fits, 4 * count, most_}));
+  }
+
   std::size_t size_;
   const std::size_t most_;
   Duration latency_{};

@@ -131,16 +131,17 @@ std::vector<VisitResult> HostDirectories::noted(std::span<const Announcement> di
 
 // For an account that has used and removed many homes, as one that runs tests does.
 void HostDirectories::drop_gone(uid_t uid, std::vector<Announcement>& directories) {
-  const bool is_first = !dropped_.contains(uid);
-  auto& dropped = dropped_[uid];
-  const auto look = [](const StateDirectory&) { return std::vector<std::string>(); };
-  const auto results =
-      is_first ? read_in_turn(directories, look, k_time_to_answer) : std::vector<VisitResult>();
-  for (std::size_t i = 0; i < results.size(); ++i)
-    if (!results[i] && results[i].error().kind == ErrorKind::no_file) {
-      note_missing(directories[i], results[i].error());
-      dropped.emplace(directories[i].name, directories[i]);
-    }
+  const auto [entry, is_first] = dropped_.try_emplace(uid);
+  auto& dropped = entry->second;
+  if (is_first) {
+    const auto look = [](const StateDirectory&) { return std::vector<std::string>(); };
+    const auto results = read_in_turn(directories, look, k_time_to_answer);
+    for (std::size_t i = 0; i < results.size(); ++i)
+      if (!results[i] && results[i].error().kind == ErrorKind::no_file) {
+        note_missing(directories[i], results[i].error());
+        dropped.emplace(directories[i].name, directories[i]);
+      }
+  }
   std::erase_if(directories, [&](const Announcement& directory) { return dropped.contains(directory.name); });
 }
 

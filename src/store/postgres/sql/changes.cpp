@@ -105,11 +105,6 @@ class ChangesStatement {
   static constexpr char k_no_locks[] = "SELECT ''::text WHERE false";
   static constexpr char k_if_won[] = " WHERE (lock IN (SELECT lock FROM won)) IS TRUE";
 
-  static std::string of_entry(const std::string& column, const std::string& locking = {}) {
-    return "(SELECT " + column + " FROM klock.entries WHERE entries.lock = new.lock AND entries.id = new.id" +
-           locking + ")";
-  }
-
   // As in write_change(), but for the fence in the column `planned`.
   static std::string with_fence(const std::string& json, const std::string& member) {
     const std::string name = "'\"" + member + "\":' || ";
@@ -124,8 +119,10 @@ class ChangesStatement {
 
   std::string stale() {
     if (seen_.empty()) return k_no_locks;
-    return "SELECT lock FROM" + seen_.table(values_) + " WHERE seen::bigint IS DISTINCT FROM " +
-           of_entry("CASE what WHEN 'version' THEN version ELSE expires_us END", " FOR UPDATE");
+    return "SELECT lock FROM" + seen_.table(values_) +
+           " WHERE seen::bigint IS DISTINCT FROM "
+           "(SELECT CASE what WHEN 'version' THEN version ELSE expires_us END FROM klock.entries"
+           " WHERE entries.lock = new.lock AND entries.id = new.id FOR UPDATE)";
   }
 
   std::string put_headers() {

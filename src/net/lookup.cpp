@@ -1,24 +1,17 @@
 // SPDX-License-Identifier: MIT
 #include "net/lookup.hpp"
 
-#include "util/fd.hpp"
-#include "util/files/descriptors.hpp"
+#include "util/files/piped_child.hpp"
 #include "util/small_file.hpp"
 #include "util/threads/mutex.hpp"
 
-#include <fcntl.h>
 #include <netdb.h>
 #include <nss.h>
-#include <poll.h>
-#include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -33,7 +26,6 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_answer = 64UL * 1024;
 // A lookup that takes this long counts as slow: it leaves too little of the 300 ms that a caller gives each
 // server when it tries several in turn.
 constexpr Duration k_slow_lookup = std::chrono::milliseconds(100);
@@ -41,31 +33,16 @@ constexpr Duration k_lookup_time = std::chrono::milliseconds(10);
 constexpr Duration k_fresh_addresses = std::chrono::seconds(10);
 constexpr int k_no_such_host = 2;  // the exit status of getent, and of our own resolver, for an unknown host
 
-// A resolver starts a process that writes the addresses of `host` to `out`. It returns 0 or an errno value.
-using Resolver = int (*)(const std::string& host, Fd out, pid_t& pid);
+// A resolver starts a process that writes the addresses of `host`.
+using Resolver = Expected<PipedChild, int> (*)(const std::string& host);
 
 // No "--" before the host: Alpine's getent would look that up.
-int start_getent(const std::string& host, Fd out, pid_t& pid) {
-  std::array<std::string, 3> words{"getent", "ahosts", host};
-  std::array<char*, 4> argv{words[0].data(), words[1].data(), words[2].data(), nullptr};
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, out.get(), STDOUT_FILENO);
-  posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-  const int error = posix_spawnp(&pid, "getent", &actions, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  return error;
+Expected<PipedChild, int> start_getent(const std::string& host) {
+  return PipedChild::spawn({"getent", "ahosts", host});
 }
 
-int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
-  pid = fork();
-  if (pid != 0) return pid < 0 ? errno : 0;
-  // Close the inherited descriptors: this child must not keep a lock or a connection open after klock has
-  // ended.
-  out = above_stdio(std::move(out));
-  close_all_but({out.get()});
-  detach_stdio(out.get());
+// Returns an exit status.
+int write_addresses(const std::string& host, int out) {
   // Use only "files" and "dns", which are built into the C library. Other name service modules would have to
   // be loaded, and may have been built for a different C library.
   __nss_configure_lookup("hosts", "files dns");
@@ -73,69 +50,19 @@ int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
-  if (getaddrinfo(host.c_str(), nullptr, &wanted, &found) != 0) _exit(k_no_such_host);
+  if (getaddrinfo(host.c_str(), nullptr, &wanted, &found) != 0) return k_no_such_host;
   for (; found != nullptr; found = found->ai_next) {
     std::array<char, NI_MAXHOST> address{};
     getnameinfo(found->ai_addr, found->ai_addrlen, address.data(), address.size(), nullptr, 0,
                 NI_NUMERICHOST);
-    dprintf(out.get(), "%s STREAM\n", address.data());
+    dprintf(out, "%s STREAM\n", address.data());
   }
-  _exit(0);
+  return 0;
 }
 
-// A running resolver. The destructor kills it if it has not ended.
-class ResolverProcess {
- public:
-  ~ResolverProcess() { end(); }
-
-  int start(Resolver resolver, const std::string& host) {
-    std::array<int, 2> ends{};
-    if (pipe2(ends.data(), O_CLOEXEC) != 0) return errno;
-    answer_.reset(ends[0]);
-    return resolver(host, Fd(ends[1]), pid_);
-  }
-
-  // Reads the resolver's output, and returns Ready::descriptor at its end. After a timeout or an interrupt,
-  // the next call continues the reading.
-  Ready read_all(Instant deadline, Interrupt interrupt) {
-    std::array<char, 4096> block;
-    while (text_.size() < k_longest_answer) {
-      const Ready ready = wait_ready(answer_.get(), POLLIN, deadline, interrupt);
-      if (ready != Ready::descriptor) return ready;
-      const ssize_t got = read(answer_.get(), block.data(), block.size());
-      if (got < 0 && errno == EINTR) continue;
-      if (got <= 0) break;
-      text_.append(block.data(), static_cast<std::size_t>(got));
-    }
-    return Ready::descriptor;
-  }
-  const std::string& text() const { return text_; }
-
-  // Ends the resolver, and returns whether it has said that there is no such host. Other failures do not
-  // count: a getent may simply not know `ahosts`.
-  bool denies_host() {
-    const int status = end();
-    return WIFEXITED(status) && WEXITSTATUS(status) == k_no_such_host;
-  }
-
- private:
-  // Kills the resolver if it still runs, and returns its wait status, or 0 if that is not known.
-  int end() {
-    const pid_t pid = std::exchange(pid_, 0);
-    int status = 0;
-    // After the guard's death the klock process reaps all its children (supervise/guarded_command.cpp). If it
-    // has reaped the resolver, the pid may belong to another process by now, and must not be killed.
-    if (pid <= 0 || waitpid(pid, &status, WNOHANG) != 0) return status;
-    kill(pid, SIGKILL);
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    return status;
-  }
-
-  pid_t pid_ = 0;
-  Fd answer_;
-  std::string text_;
-};
+Expected<PipedChild, int> start_own_resolver(const std::string& host) {
+  return PipedChild::fork([&](int out) { return write_addresses(host, out); });
+}
 
 // Extracts the addresses from lines such as "10.0.0.1  STREAM redis.example".
 std::vector<std::string> parse(std::string_view text) {
@@ -151,6 +78,7 @@ std::vector<std::string> parse(std::string_view text) {
 class Lookup {
  public:
   explicit Lookup(std::string host) : host_(std::move(host)) {}
+  ~Lookup() { end_resolver(); }
   const std::string& host() const { return host_; }
 
   // Behaves like look_up(), but ignores the remembered addresses of slow names. After a timeout, the next
@@ -159,16 +87,18 @@ class Lookup {
     constexpr std::array<Resolver, 2> k_resolvers{start_getent, start_own_resolver};
     if (host_.starts_with('-')) return no_host();  // getent might take it for an option
     int error = 0;
-    for (; tried_ < k_resolvers.size(); ++tried_, process_.reset()) {
-      error = process_ ? 0 : process_.emplace().start(k_resolvers.at(tried_), host_);
+    for (; tried_ < k_resolvers.size(); ++tried_) {
+      error = resolver_ ? 0 : start_resolver(k_resolvers.at(tried_));
       if (error != 0) continue;
-      const Ready ready = process_->read_all(deadline, interrupt);
+      const Ready ready = resolver_->read_all(answer_, deadline, interrupt);
       if (ready == Ready::interrupted) return interrupted_fault();
       if (ready == Ready::timeout)
         return fault(Cause::timeout, ErrorKind::unreachable, "looking up " + host_ + " took too long",
                      "check the resolver, use an address, or raise --store-timeout");
-      if (auto addresses = parse(process_->text()); !addresses.empty()) return addresses;
-      if (process_->denies_host()) break;
+      if (auto addresses = parse(answer_); !addresses.empty()) return addresses;
+      // Other failures do not count: a getent may simply not know `ahosts`.
+      if (const int status = end_resolver(); WIFEXITED(status) && WEXITSTATUS(status) == k_no_such_host)
+        break;
     }
     if (error == 0) return no_host();
     return fault(Cause::final, ErrorKind::system,
@@ -177,6 +107,22 @@ class Lookup {
   }
 
  private:
+  // Returns 0 or an errno value.
+  int start_resolver(Resolver start) {
+    auto started = start(host_);
+    if (!started) return started.error();
+    resolver_ = *std::move(started);
+    answer_.clear();
+    return 0;
+  }
+
+  // Kills the resolver if it still runs, and returns its wait status.
+  int end_resolver() {
+    if (!resolver_) return 0;
+    resolver_->kill();
+    return std::exchange(resolver_, std::nullopt)->wait();
+  }
+
   Unexpected<Fault> no_host() const {
     return fault(Cause::no_contact, ErrorKind::unreachable, "there is no host " + host_,
                  "check the host's name, and that the name server works");
@@ -184,7 +130,8 @@ class Lookup {
 
   const std::string host_;
   std::size_t tried_ = 0;
-  std::optional<ResolverProcess> process_;
+  std::optional<PipedChild> resolver_;
+  std::string answer_;
 };
 
 // The addresses of the names that were slow to look up, for all threads.

@@ -4,15 +4,10 @@
 #include "config/values/option.hpp"
 #include "flock/file_name.hpp"
 #include "proc/mounts.hpp"
-#include "util/files/descriptors.hpp"
-#include "util/interrupt.hpp"
 
 #include <fcntl.h>
-#include <poll.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include <array>
 #include <cstring>
 
 namespace klock {
@@ -45,28 +40,23 @@ void DiskFlush::watch(const std::string& path) {
   if (directory) watched_.emplace_back(std::move(real), std::move(directory));
 }
 
-// A thread that is stuck in the kernel would keep klock from exiting.
 void DiskFlush::start_child() {
-  std::array<int, 2> ends{-1, -1};
-  if (pipe2(ends.data(), O_CLOEXEC) == 0) end_of_child_.reset(ends[0]);
-  const Fd childs = end_of_child_ ? above_stdio(Fd(ends[1])) : Fd();
-  child_ = childs ? fork() : -1;
-  if (child_ > 0) return;
-  if (child_ == 0) {
-    close_all_but({childs.get()});
-    detach_stdio(childs.get());
+  auto child = PipedChild::fork([](int) {
     std::ignore = chdir("/");
-  }
-  sync();
-  if (child_ == 0) _exit(0);
+    sync();
+    return 0;
+  });
+  if (child)
+    child_ = *std::move(child);
+  else
+    sync();
 }
 
 bool DiskFlush::child_ends_by(Instant limit) {
-  if (child_ < 0) return true;
-  if (wait_ready(end_of_child_.get(), POLLIN, limit, {}) != Ready::descriptor) return false;
-  TEMP_FAILURE_RETRY(waitpid(child_, nullptr, 0));
-  child_ = -1;
-  end_of_child_.reset();
+  if (!child_) return true;
+  if (std::string output; child_->read_all(output, limit, {}) != Ready::descriptor) return false;
+  child_->wait();
+  child_.reset();
   return true;
 }
 

@@ -7,6 +7,7 @@
 
 #include "app/stop/unstoppable.hpp"
 #include "util/fd.hpp"
+#include "util/files/piped_child.hpp"
 #include "util/result.hpp"
 
 #include <atomic>
@@ -39,8 +40,7 @@ class DiskFlush {
   std::vector<std::pair<std::string, Fd>> watched_;
   std::atomic<std::size_t> errors_ = 0;
   std::string last_error_;
-  pid_t child_ = -1;
-  Fd end_of_child_;  // a pipe that the child's exit closes
+  std::optional<PipedChild> child_;  // is never killed
   bool has_warned_ = false;
 };
 

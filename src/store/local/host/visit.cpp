@@ -2,16 +2,14 @@
 #include "store/local/host/visit.hpp"
 
 #include "util/clock.hpp"
-#include "util/files/descriptors.hpp"
+#include "util/files/piped_child.hpp"
 #include "util/system_calls.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
 #include <fcntl.h>
 #include <grp.h>
-#include <signal.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -111,62 +109,55 @@ VisitResult result_in_answer(const std::string& answer) {
 
 // A process that visits some directories in turn.
 struct VisitingChild {
-  uid_t uid;  // of its first directory
-  pid_t pid = -1;
-  Fd pipe = {};            // is closed when no more bytes are expected
-  std::string bytes = {};  // of its answers
+  uid_t uid;                               // of its first directory
+  std::optional<PipedChild> process = {};  // nullopt: it could not be started
+  std::string bytes = {};                  // of its answers
   std::string fault = "does not answer within two seconds";
   bool has_ended = false;
+
+  int pipe() const { return process ? process->pipe() : -1; }
 };
 
 VisitingChild start_visits(Directories directories, const Visitor& visitor) {
   const uid_t uid = directories.front().uid;
-  std::array<int, 2> ends{-1, -1};
-  const bool has_pipe = pipe2(ends.data(), O_CLOEXEC) == 0;
-  Fd ours(ends[0]);
-  const Fd theirs = above_stdio(Fd(ends[1]));
-  const pid_t pid = has_pipe ? fork() : -1;
-  if (pid < 0)
-    return {.uid = uid, .fault = system_failure("cannot be read by a new process", errno).error.what};
-  if (pid > 0) return {uid, pid, std::move(ours)};
-  // A child that hangs must keep neither our locks nor our caller's pipes.
-  close_all_but({theirs.get()});
-  for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) close(standard);
-  for (const Announcement& directory : directories) {
-    const std::string answer = with_length(answer_for(directory, visitor));
-    if (write(theirs.get(), answer.data(), answer.size()) != std::ssize(answer)) break;
-  }
-  _exit(0);
+  auto process = PipedChild::fork([&](int pipe) {
+    for (const Announcement& directory : directories) {
+      const std::string answer = with_length(answer_for(directory, visitor));
+      if (write(pipe, answer.data(), answer.size()) != std::ssize(answer)) break;
+    }
+    return 0;
+  });
+  if (process) return {uid, *std::move(process)};
+  return {.uid = uid, .fault = system_failure("cannot be read by a new process", process.error()).error.what};
 }
 
 // Reads until all children have ended or `time` is over, and then kills the rest. `sizes` counts the bytes of
 // each user, so that one user cannot crowd out the others.
 void collect_answers(std::vector<VisitingChild>& children, Duration time,
                      std::map<uid_t, std::size_t>& sizes) {
-  std::array<char, 65536> block;
   for (const Instant limit = BootClock::now() + time;;) {
     std::vector<pollfd> pipes;
-    for (const VisitingChild& child : children) pipes.push_back({child.pipe.get(), POLLIN, 0});
+    for (const VisitingChild& child : children) pipes.push_back({child.pipe(), POLLIN, 0});
     if (std::ranges::all_of(pipes, [](const pollfd& pipe) { return pipe.fd < 0; })) break;
     if (poll_or_exit(pipes, poll_timeout(limit)) == 0 && BootClock::now() >= limit) break;
     for (std::size_t i = 0; i < pipes.size(); ++i) {
       if (pipes[i].revents == 0) continue;
       VisitingChild& child = children[i];
-      const auto got =
-          static_cast<std::size_t>(std::max<ssize_t>(read(pipes[i].fd, block.data(), block.size()), 0));
-      child.has_ended = got == 0;
-      if (child.has_ended || (sizes[child.uid] += got) > k_most_answer_bytes) {
+      const std::string block = child.process->read_some();
+      child.has_ended = block.empty();
+      if (child.has_ended || (sizes[child.uid] += block.size()) > k_most_answer_bytes) {
         child.fault = child.has_ended ? "cannot be read: the process for that has died" : "has too much data";
-        child.pipe.reset();
+        if (!child.has_ended) child.process->kill();
       } else {
-        child.bytes.append(block.data(), got);
+        child.bytes += block;
       }
     }
   }
-  for (const VisitingChild& child : children) {
-    if (child.pid < 0) continue;
-    if (!child.has_ended) kill(child.pid, SIGKILL);
-    waitpid(child.pid, nullptr, child.has_ended ? 0 : WNOHANG);
+  for (VisitingChild& child : children) {
+    if (child.has_ended)
+      child.process->wait();
+    else if (child.process)
+      child.process->kill();
   }
 }
 

@@ -25,7 +25,6 @@ Visitor yes_or_no(YesOrNo step);
 bool is_yes(const VisitResult& result);
 
 // Returns one result for each of `directories`. Each gets two seconds, and the results of one user 16 MiB.
-// The work is done by processes, because a thread that hangs in a file system can keep klock from exiting.
 // Precondition: the directories are ours, or we are root.
 std::vector<VisitResult> visit_each(std::span<const Announcement> directories, const Visitor& visitor);
 

@@ -61,7 +61,7 @@ ONLY_IN = {
                   "store/postgres/wire/library.cpp", "store/postgres/wire/tls_peer.cpp"],
     r"libpq|postgresql/": ["store/postgres/wire"],
     r"toml\+\+/": ["config/config_file.cpp"],
-    r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp"],
+    r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp", "store/local/host/visit.hpp"],
     r"iostream": [],
     r"regex": [],
 }

@@ -122,19 +122,12 @@ std::vector<MissingDirectory> HostDirectories::take_missing() {
   return news;
 }
 
-std::vector<VisitResult> HostDirectories::noted(std::span<const Announcement> directories,
-                                                std::vector<VisitResult> results) {
-  for (std::size_t i = 0; i < results.size(); ++i)
-    if (!results[i]) note_missing(directories[i], results[i].error());
-  return results;
-}
-
 // For an account that has used and removed many homes, as one that runs tests does.
 void HostDirectories::drop_gone(uid_t uid, std::vector<Announcement>& directories) {
   const auto [entry, is_first] = dropped_.try_emplace(uid);
   auto& dropped = entry->second;
   if (is_first) {
-    const auto look = [](const StateDirectory&) { return std::vector<std::string>(); };
+    const auto look = [](const StateDirectory&) { return true; };
     const auto results = read_in_turn(directories, look, k_time_to_answer);
     for (std::size_t i = 0; i < results.size(); ++i)
       if (!results[i] && results[i].error().kind == ErrorKind::no_file) {
@@ -180,7 +173,7 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
     KLOCK_TRY(jobs, read_bounded_jobs(directory, prefix_, {}));
     return std::ranges::any_of(jobs.records, [&](const auto& job) { return is_wanted(job.first); });
   };
-  const std::vector<VisitResult> found = read_each(others, yes_or_no(has_wanted_job));
+  const VisitResults<bool> found = read_each<bool>(others, has_wanted_job);
   // systemd hands the directory of a service with DynamicUser= on to the service's next user.
   std::set<std::string> answered;
   for (std::size_t i = 0; i < others.size(); ++i)
@@ -188,7 +181,7 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
   std::map<uid_t, UserDirectories> wanted;
   for (std::size_t i = 0; i < others.size(); ++i) {
     if (found[i]) {
-      if (is_yes(found[i])) wanted[others[i].uid].present.push_back(others[i]);
+      if (*found[i]) wanted[others[i].uid].present.push_back(others[i]);
     } else if (found[i].error().kind != ErrorKind::no_file || !answered.contains(others[i].path)) {
       note_missing(others[i], found[i].error());
       if (std::ranges::any_of(expected_names(others[i]), is_wanted))
@@ -212,15 +205,15 @@ std::vector<OtherMarks> HostDirectories::other_marks(const std::vector<MarkerNam
   const auto directories = other_directories_of(of_all_users ? std::nullopt : std::optional(geteuid()));
   struct stat own {};
   if (!directories.empty()) stat(state_.path.c_str(), &own);
-  const auto results = noted(directories, read_each(directories, [&](const StateDirectory& directory) {
-                               // Our own directory may be announced under another path too.
-                               return is_same_inode(own, directory.path) ? std::vector<std::string>()
-                                                                         : pack_markers(directory, markers);
-                             }));
+  const auto look = [&](const StateDirectory& directory) {
+    // Our own directory may be announced under another path too.
+    return is_same_inode(own, directory.path) ? FoundMarkers() : find_markers(directory, markers);
+  };
+  const auto results = noted(directories, read_each<FoundMarkers>(directories, look));
   std::vector<OtherMarks> marks;
   for (std::size_t i = 0; i < results.size(); ++i)
     if (results[i] && !results[i]->empty())
-      marks.push_back({directories[i].uid, directories[i].path, unpack_markers(*results[i], markers.size())});
+      marks.push_back({directories[i].uid, directories[i].path, by_position(*results[i], markers.size())});
   return marks;
 }
 
@@ -236,9 +229,9 @@ Status HostDirectories::spread_pause(const LockName& lock, const ProcessInfo& wh
     static_cast<void>(pauses_of_account().put(lock.key, pause, who));
   }
   const std::vector<Announcement> others = other_directories_of(geteuid());
-  noted(others, visit_each(others, [&](const StateDirectory& directory) -> VisitResult {
+  noted(others, visit_each(others, [&](const StateDirectory& directory) -> Result<bool> {
           KLOCK_CHECK(Markers(directory).put(lock.key, pause, who));
-          return std::vector<std::string>();
+          return true;
         }));
   return {};
 }
@@ -250,7 +243,7 @@ Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
   const auto clear = [&](const StateDirectory& directory) {
     return Markers(directory).clear(lock.key, k_pause_key);
   };
-  const auto results = noted(others, visit_each(others, yes_or_no(clear)));
+  const auto results = noted(others, visit_each(others, clear));
   return was_paused || std::ranges::any_of(results, is_yes);
 }
 

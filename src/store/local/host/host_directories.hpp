@@ -47,7 +47,12 @@ class HostDirectories final : public HostStore {
   const std::string& prefix() const { return prefix_; }
   std::string text_of_job(const std::string& name) const;  // see note_expected_job()
   // Returns `results` after it has noted their errors for take_missing().
-  std::vector<VisitResult> noted(std::span<const Announcement> directories, std::vector<VisitResult> results);
+  template <class T>
+  VisitResults<T> noted(std::span<const Announcement> directories, VisitResults<T> results) {
+    for (std::size_t i = 0; i < results.size(); ++i)
+      if (!results[i]) note_missing(directories[i], results[i].error());
+    return results;
+  }
 
  private:
   void drop_gone(uid_t uid, std::vector<Announcement>& directories);

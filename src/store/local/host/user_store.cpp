@@ -2,11 +2,9 @@
 #include "store/local/host/user_store.hpp"
 
 #include "jobs/batch_status.hpp"
-#include "lease/stored_json.hpp"
 #include "store/local/history/job_file.hpp"
 #include "store/local/history/markers.hpp"
 #include "store/local/history/report_files.hpp"
-#include "util/text/number.hpp"
 
 #include <algorithm>
 
@@ -17,22 +15,11 @@ constexpr off_t k_largest_visited_job_file = off_t{16} << 20;
 constexpr std::size_t k_most_visited_jobs = 5 * k_most_jobs;
 constexpr std::size_t k_longest_visited_name = 1024;
 
-using Texts = std::vector<std::string>;
-
-std::string pause_as_text(const Pause& pause) {
-  JsonWriter json;
-  json.add_person(pause.who);
-  json.add("message", pause.who.message);
-  json.add("since_ms", pause.since_wall_ms);
-  json.add("until_ms", pause.until_wall_ms);
-  return json.text();
-}
-
-Pause pause_in_text(const std::string& text) {
-  const StoredJson json(text);
-  const std::int64_t until_ms = json.number("until_ms");
-  return {k_pause_key, json.person(), json.number("since_ms"),
-          until_ms == 0 ? std::nullopt : std::optional(Milliseconds(until_ms - wall_ms())), until_ms};
+// Adds what a visitor does not send.
+Pause completed_pause(Pause pause) {
+  pause.key = k_pause_key;
+  if (pause.until_wall_ms > 0) pause.expires_in = Milliseconds(pause.until_wall_ms - wall_ms());
+  return pause;
 }
 
 // The locks are those of the host's own store. A read leaves out the directories that fail.
@@ -61,8 +48,9 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
 
   Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
     BriefMarkers all(markers.size());
-    for (const Texts& texts : read([&](auto& directory) { return pack_markers(directory, markers); })) {
-      BriefMarkers some = unpack_markers(texts, markers.size());
+    for (const auto& found :
+         read<FoundMarkers>([&](auto& directory) { return find_markers(directory, markers); })) {
+      BriefMarkers some = by_position(found, markers.size());
       for (std::size_t i = 0; i < all.size(); ++i)
         if (some[i] && (!all[i] || all[i]->since_wall_ms < some[i]->since_wall_ms))
           all[i] = std::move(some[i]);
@@ -86,10 +74,10 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   }
   std::vector<std::string> full_directories() override {
     const auto all =
-        read(yes_or_no([&](auto& directory) { return JobFile(directory, host_.prefix()).is_full(); }));
+        read<bool>([&](auto& directory) { return JobFile(directory, host_.prefix()).is_full(); });
     std::vector<std::string> paths;
     for (std::size_t i = 0; i < all.size(); ++i)
-      if (!all[i].empty()) paths.push_back(directories_.present[i].path);
+      if (all[i]) paths.push_back(directories_.present[i].path);
     return paths;
   }
   Result<bool> forget_job(const std::string& name, Instant) override {
@@ -128,10 +116,11 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   }
 
   // A directory that fails is not read again.
-  std::vector<Texts> read(const Visitor& visitor) {
+  template <class T>
+  std::vector<T> read(const Visitor<T>& visitor) {
     std::vector<Announcement> asked = std::exchange(directories_.present, {});
-    std::vector<VisitResult> results = host_.noted(asked, read_each(asked, visitor));
-    std::vector<Texts> all;
+    VisitResults<T> results = host_.noted(asked, read_each(asked, visitor));
+    std::vector<T> all;
     for (std::size_t i = 0; i < asked.size(); ++i) {
       (results[i] ? directories_.present : directories_.missing).push_back(std::move(asked[i]));
       if (results[i]) all.push_back(*std::move(results[i]));
@@ -140,8 +129,8 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   }
 
   // Returns whether `step` has returned true for any directory.
-  Result<bool> change(const YesOrNo& step) {
-    const auto results = visit_each(directories_.present, yes_or_no(step));
+  Result<bool> change(const Visitor<bool>& step) {
+    const auto results = visit_each(directories_.present, step);
     for (std::size_t i = 0; i < results.size(); ++i)
       if (!results[i])
         return failure(ErrorKind::system,
@@ -163,34 +152,29 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
 
 Result<std::vector<LockState>> UserDirectoriesStore::inspect_each(const std::vector<LockName>& locks,
                                                                   Instant deadline, Interrupt interrupt) {
-  const std::vector<Texts> pauses = read([&](const StateDirectory& directory) {
+  const auto pauses = read<FoundAt<Pause>>([&](const StateDirectory& directory) {
     const Markers markers(directory);
-    Texts texts;
-    for (const LockName& lock : locks) {
-      const std::optional<Pause> pause = markers.pause_of(lock.key);
-      texts.push_back(pause ? pause_as_text(*pause) : "");
-    }
-    return texts;
+    FoundAt<Pause> found;
+    for (std::size_t i = 0; i < locks.size(); ++i)
+      if (auto pause = markers.pause_of(locks[i].key)) found.emplace_back(i, *std::move(pause));
+    return found;
   });
   KLOCK_TRY(states, host_.locks().inspect_each(locks, deadline, interrupt));
-  for (std::size_t i = 0; i < locks.size(); ++i) {
-    states[i].pause = pause_of_root(locks[i], host_.prefix());
-    for (const Texts& texts : pauses)
-      if (!texts.at(i).empty()) states[i].pause = pause_in_text(texts[i]);
-  }
+  for (std::size_t i = 0; i < locks.size(); ++i) states[i].pause = pause_of_root(locks[i], host_.prefix());
+  for (const FoundAt<Pause>& found : pauses)
+    for (const auto& [i, pause] : found) states.at(i).pause = completed_pause(pause);
   return states;
 }
 
 Result<StoredJobs> UserDirectoriesStore::read_jobs(const std::string& name, Instant, Interrupt) {
-  const std::vector<Texts> all = read([&](const StateDirectory& directory) -> VisitResult {
+  using Records = std::vector<std::pair<std::string, std::string>>;
+  const auto all = read<Records>([&](const StateDirectory& directory) -> Result<Records> {
     KLOCK_TRY(jobs, read_bounded_jobs(directory, host_.prefix(), name));
-    Texts texts;
-    for (auto& [job, record] : jobs.records) texts.insert(texts.end(), {job, std::move(record)});
-    return texts;
+    return Records(jobs.records.begin(), jobs.records.end());
   });
-  std::map<std::string, Texts> parts;
-  for (const Texts& texts : all)
-    for (std::size_t i = 0; i + 1 < texts.size(); i += 2) parts[texts[i]].push_back(texts[i + 1]);
+  std::map<std::string, std::vector<std::string>> parts;
+  for (const Records& records : all)
+    for (const auto& [job, record] : records) parts[job].push_back(record);
   StoredJobs jobs{wall_ms()};
   for (const auto& [job, records] : parts) jobs.records[job] = merge_job_parts(records);
   return jobs;
@@ -198,7 +182,8 @@ Result<StoredJobs> UserDirectoriesStore::read_jobs(const std::string& name, Inst
 
 Result<std::vector<StoredReport>> UserDirectoriesStore::read_reports(const std::vector<ReportName>& names,
                                                                      Instant, Interrupt) {
-  const std::vector<Texts> all = read([&](const StateDirectory& directory) -> VisitResult {
+  using Texts = std::vector<std::string>;
+  const auto all = read<Texts>([&](const StateDirectory& directory) -> Result<Texts> {
     KLOCK_TRY(reports, ReportFiles(directory).read_reports(names, k_never, {}));
     Texts texts;
     for (StoredReport& report : reports) texts.push_back(std::move(report.text));
@@ -230,21 +215,12 @@ Result<StoredJobs> read_bounded_jobs(const StateDirectory& directory, const std:
   return jobs;
 }
 
-VisitResult pack_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers) {
-  KLOCK_TRY(found, Markers(directory).read(markers));
-  Texts texts;
-  for (std::size_t i = 0; i < found.size(); ++i)
-    if (found[i])
-      texts.insert(texts.end(), {std::to_string(i), std::to_string(found[i]->since_wall_ms), found[i]->note});
-  return texts;
-}
-
-BriefMarkers unpack_markers(const Texts& texts, std::size_t count) {
-  BriefMarkers markers(count);
-  for (std::size_t i = 0; i + 2 < texts.size(); i += 3)
-    markers.at(leading_number<std::size_t>(texts[i])) = {leading_number<std::int64_t>(texts[i + 1]),
-                                                         texts[i + 2]};
-  return markers;
+Result<FoundMarkers> find_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers) {
+  KLOCK_TRY(all, Markers(directory).read(markers));
+  FoundMarkers found;
+  for (std::size_t i = 0; i < all.size(); ++i)
+    if (all[i]) found.emplace_back(i, *std::move(all[i]));
+  return found;
 }
 
 }  // namespace klock

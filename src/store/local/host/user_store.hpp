@@ -19,9 +19,25 @@ std::unique_ptr<LockStore> open_user_store(HostDirectories& host, UserDirectorie
 Result<StoredJobs> read_bounded_jobs(const StateDirectory& directory, const std::string& prefix,
                                      const std::string& name);
 
-// For a Visitor: reads `markers`. The result is empty if none exists. unpack_markers() turns it into one
-// element for each of the `count` markers.
-VisitResult pack_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers);
-BriefMarkers unpack_markers(const std::vector<std::string>& texts, std::size_t count);
+// What a Visitor has found for a list of names, each with the position of its name. A list may have a million
+// names, of which most directories know none.
+template <class T>
+using FoundAt = std::vector<std::pair<std::size_t, T>>;
+
+// One element for each of the `count` names.
+template <class T>
+std::vector<std::optional<T>> by_position(const FoundAt<T>& found, std::size_t count) {
+  std::vector<std::optional<T>> all(count);
+  for (const auto& [position, value] : found) all.at(position) = value;
+  return all;
+}
+
+// For a Visitor: like Markers::read().
+using FoundMarkers = FoundAt<BriefMarker>;
+Result<FoundMarkers> find_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers);
+
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(BriefMarker, since_wall_ms, note)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProcessInfo, user, host, pid, program, message, by_pattern)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Pause, who, since_wall_ms, until_wall_ms)
 
 }  // namespace klock

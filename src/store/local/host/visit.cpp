@@ -4,7 +4,6 @@
 #include "util/clock.hpp"
 #include "util/files/piped_child.hpp"
 #include "util/system_calls.hpp"
-#include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
 #include <fcntl.h>
@@ -17,6 +16,7 @@
 #include <cerrno>
 #include <climits>
 #include <map>
+#include <sstream>
 
 namespace klock {
 namespace {
@@ -74,37 +74,27 @@ Status enter_directory(const Announcement& directory) {
   return {};
 }
 
-std::string with_length(const std::string& text) {
-  return std::to_string(text.size()) + ':' + text;
-}
-
-// The inverse of a series of with_length(). Leaves out a last text that is cut.
-std::vector<std::string> texts_with_lengths(std::string_view bytes) {
-  std::vector<std::string> texts;
-  for (std::size_t colon = 0; (colon = bytes.find(':')) != bytes.npos;) {
-    const auto size = leading_number<std::size_t>(bytes);
-    bytes.remove_prefix(colon + 1);
-    if (size > bytes.size()) break;
-    texts.emplace_back(bytes.substr(0, size));
-    bytes.remove_prefix(size);
-  }
-  return texts;
-}
-
-// An answer begins with a letter: R for a result, and G or F for the two kinds of error.
-std::string answer_for(const Announcement& directory, const Visitor& visitor) {
+nlohmann::json answer_for(const Announcement& directory, const Visitor<nlohmann::json>& visitor) {
   if (const Status entered = enter_directory(directory); !entered)
-    return (entered.error().kind == ErrorKind::no_file ? 'G' : 'F') + entered.error().what;
-  const VisitResult result = visitor(StateDirectory::of_one_user("."));
-  if (!result) return "Fcannot be used: " + result.error().what;
-  std::string answer = "R";
-  for (const std::string& text : *result) answer += with_length(text);
-  return answer;
+    return {{"error", entered.error().what}, {"is_gone", entered.error().kind == ErrorKind::no_file}};
+  Result<nlohmann::json> result = visitor(StateDirectory::of_one_user("."));
+  if (!result) return {{"error", "cannot be used: " + result.error().what}, {"is_gone", false}};
+  return {{"found", *std::move(result)}};
 }
 
-VisitResult result_in_answer(const std::string& answer) {
-  if (answer.starts_with('R')) return texts_with_lengths(std::string_view(answer).substr(1));
-  return failure(answer.starts_with('G') ? ErrorKind::no_file : ErrorKind::system, answer.substr(1));
+// Only our own code has written the bytes, as the user cannot trace a visitor. But the last answer may be
+// cut.
+VisitResults<nlohmann::json> results_in_answers(const std::string& bytes) {
+  VisitResults<nlohmann::json> results;
+  for (std::istringstream stream(bytes);;) {
+    nlohmann::json answer = nlohmann::json::from_cbor(stream, false, false);
+    if (answer.is_discarded()) return results;
+    if (answer.contains("found"))
+      results.emplace_back(std::in_place, std::move(answer["found"]));
+    else
+      results.emplace_back(failure(answer["is_gone"] == true ? ErrorKind::no_file : ErrorKind::system,
+                                   answer["error"].get<std::string>()));
+  }
 }
 
 // A process that visits some directories in turn.
@@ -118,11 +108,11 @@ struct VisitingChild {
   int pipe() const { return process ? process->pipe() : -1; }
 };
 
-VisitingChild start_visits(Directories directories, const Visitor& visitor) {
+VisitingChild start_visits(Directories directories, const Visitor<nlohmann::json>& visitor) {
   const uid_t uid = directories.front().uid;
   auto process = PipedChild::fork([&](int pipe) {
     for (const Announcement& directory : directories) {
-      const std::string answer = with_length(answer_for(directory, visitor));
+      const std::vector<std::uint8_t> answer = nlohmann::json::to_cbor(answer_for(directory, visitor));
       if (write(pipe, answer.data(), answer.size()) != std::ssize(answer)) break;
     }
     return 0;
@@ -161,51 +151,48 @@ void collect_answers(std::vector<VisitingChild>& children, Duration time,
   }
 }
 
-}  // namespace
-
-Visitor yes_or_no(YesOrNo step) {
-  return [step = std::move(step)](const StateDirectory& directory) -> VisitResult {
-    KLOCK_TRY(answer, step(directory));
-    return std::vector<std::string>(answer ? 1 : 0);
-  };
-}
-
-bool is_yes(const VisitResult& result) {
-  return result && !result->empty();
-}
-
-std::vector<VisitResult> visit_each(Directories directories, const Visitor& visitor) {
-  std::vector<VisitResult> results;
+VisitResults<nlohmann::json> visit_in_parallel(Directories directories,
+                                               const Visitor<nlohmann::json>& visitor) {
+  VisitResults<nlohmann::json> results;
   for (std::map<uid_t, std::size_t> sizes; results.size() < directories.size();) {
     std::vector<VisitingChild> children;
     for (std::size_t i = results.size(); i < directories.size() && children.size() < k_most_visitors; ++i)
       children.push_back(start_visits(directories.subspan(i, 1), visitor));
     collect_answers(children, k_time_to_answer, sizes);
     for (const VisitingChild& child : children) {
-      const std::vector<std::string> answers = texts_with_lengths(child.bytes);
-      results.push_back(answers.empty() ? failure(ErrorKind::system, child.fault)
-                                        : result_in_answer(answers.front()));
+      VisitResults<nlohmann::json> found = results_in_answers(child.bytes);
+      results.push_back(found.empty() ? failure(ErrorKind::system, child.fault) : std::move(found.front()));
     }
   }
   return results;
 }
 
-std::vector<VisitResult> read_in_turn(Directories directories, const Visitor& visitor, Duration time) {
+VisitResults<nlohmann::json> visit_in_turn(Directories directories, const Visitor<nlohmann::json>& visitor,
+                                           Duration time) {
   std::vector<VisitingChild> reader;
   reader.push_back(start_visits(directories, visitor));
   std::map<uid_t, std::size_t> sizes;
   collect_answers(reader, time, sizes);
-  std::vector<VisitResult> results;
-  for (const std::string& answer : texts_with_lengths(reader.front().bytes))
-    results.push_back(result_in_answer(answer));
-  return results;
+  return results_in_answers(reader.front().bytes);
+}
+
+}  // namespace
+
+VisitResults<bool> visit_each(Directories directories, const Visitor<bool>& visitor) {
+  return typed<bool>(visit_in_parallel(directories, untyped(visitor)));
+}
+
+VisitResults<bool> read_in_turn(Directories directories, const Visitor<bool>& visitor, Duration time) {
+  return typed<bool>(visit_in_turn(directories, untyped(visitor), time));
 }
 
 // One process reads as many as it can. Each of the rest gets its own, so that their waits overlap.
-std::vector<VisitResult> read_each(Directories directories, const Visitor& visitor) {
-  std::vector<VisitResult> results;
-  if (directories.size() > 1) results = read_in_turn(directories, visitor, k_time_for_one_reader);
-  std::ranges::move(visit_each(directories.subspan(results.size()), visitor), std::back_inserter(results));
+VisitResults<nlohmann::json> read_each_untyped(Directories directories,
+                                               const Visitor<nlohmann::json>& visitor) {
+  VisitResults<nlohmann::json> results;
+  if (directories.size() > 1) results = visit_in_turn(directories, visitor, k_time_for_one_reader);
+  std::ranges::move(visit_in_parallel(directories.subspan(results.size()), visitor),
+                    std::back_inserter(results));
   return results;
 }
 

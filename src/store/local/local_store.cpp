@@ -13,6 +13,7 @@
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/job_file.hpp"
 #include "store/local/history/markers.hpp"
+#include "store/local/history/pauses.hpp"
 #include "store/local/history/report_files.hpp"
 #include "store/local/history/statistics_file.hpp"
 #include "store/local/host/host_directories.hpp"
@@ -93,7 +94,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status prepare_markers() override {
     if (host_) KLOCK_CHECK(host_->check_place());
-    return markers_.try_writing();
+    return markers_.directory().try_writing();
   }
   Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
     for (const auto& [claim, note] : markers) {
@@ -103,7 +104,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     flush_markers();
     return {};
   }
-  void flush_markers() override { markers_.flush_directory(); }
+  void flush_markers() override { markers_.directory().flush(); }
   Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant, Interrupt) override {
     return markers_.extend(markers, keep);
   }
@@ -112,7 +113,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Status clear_markers(const std::vector<MarkerName>& markers, Instant) override {
     for (const auto& [lock, key] : markers) KLOCK_CHECK(markers_.clear(lock.key, key));
-    markers_.flush_directory();
+    markers_.directory().flush();
     return {};
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,
@@ -122,7 +123,8 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     std::vector<Finding> findings = examine_directory(*directory_);
     if (host_) findings.push_back(host_->examine());
-    for (const auto& fault : {events_.examine(), statistics_.examine(), jobs_.examine(), markers_.examine()})
+    for (const auto& fault :
+         {events_.examine(), statistics_.examine(), jobs_.examine(), markers_.directory().examine()})
       if (fault) findings.push_back(*fault);
     if (!directory_->cross_user().empty())
       findings.push_back(examine_cross_user_directory(directory_->cross_user()));
@@ -201,7 +203,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   }
   Result<LockState> read_state(const LockName& lock, QueueDetail detail) const {
     KLOCK_TRY(state, read_holds(lock, detail));
-    state.pause = markers_.binding_pause(lock, prefix_);
+    state.pause = binding_pause(markers_, lock, prefix_);
     return state;
   }
   Result<LockState> read_holds(const LockName& lock, QueueDetail detail) const;

@@ -47,7 +47,7 @@ MADE = {
         ("nobody", f"echo a | {GROUP.replace('run', 'each')} n false 2>/dev/null || look", "group/new/*.report", NOBODY, 0o664),
         ("nobody", "echo a | klock each n false 2>/dev/null || look", f"{STATE}/*.report", NOBODY, 0o600),
     ],
-    "markers.cpp": [
+    "markers.cpp marker_directory.cpp marker_file.cpp": [
         ("nobody", f"{GROUP} --once k n true; look", "group/new/*.once", NOBODY, 0o644),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once/*", NOBODY, 0o600),

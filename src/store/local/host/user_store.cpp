@@ -4,6 +4,7 @@
 #include "jobs/batch_status.hpp"
 #include "store/local/history/job_file.hpp"
 #include "store/local/history/markers.hpp"
+#include "store/local/history/pauses.hpp"
 #include "store/local/history/report_files.hpp"
 
 #include <algorithm>

@@ -2,6 +2,7 @@
 #include "store/local/session/local_acquisition.hpp"
 
 #include "store/local/admin/inspect.hpp"
+#include "store/local/history/pauses.hpp"
 #include "store/local/lockfile/file_ownership.hpp"
 #include "store/local/lockfile/waiter_timeout.hpp"
 #include "store/local/session/kernel_hold.hpp"
@@ -69,7 +70,8 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
-  if (!local_->claim.changes_mode) pause_ = local_->markers.binding_pause(local_->claim.lock, local_->prefix);
+  if (!local_->claim.changes_mode)
+    pause_ = binding_pause(local_->markers, local_->claim.lock, local_->prefix);
   if (pause_ && place_.ticket) return Busy{.pause = pause_};
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
   if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);

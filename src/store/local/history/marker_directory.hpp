@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: MIT
+// The directory that has the files of markers, and their names.
+#pragma once
+
+#include "lease/diagnosis.hpp"
+#include "store/local/directory/state_directory.hpp"
+#include "util/result.hpp"
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+// Unlike locks, markers must survive a reboot. For the default lock directory they are in the folder `once`
+// of the state directory (state_directory.hpp); a chosen lock directory holds its own markers. Errors:
+// refused, system.
+class MarkerDirectory {
+ public:
+  // Touches no file.
+  explicit MarkerDirectory(const StateDirectory& directory);
+
+  const std::string& path() const { return path_; }  // empty: there is no directory for markers
+  bool is_lock_directory() const { return is_lock_directory_; }
+
+  // The paths that a marker may have: one, or several in a sticky directory. `number` counts from 0.
+  Result<int> count_places() const;
+  std::string place(const std::string& lock_key, const std::string& once_key, int number) const;
+  Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
+
+  std::string temporary_path() const;  // a template for mkostemp(3)
+  // Whether a file of this name may be a marker, or the temporary file of one.
+  static bool is_marker(std::string_view name);
+
+  // Creates the directory, unless it is a chosen lock directory.
+  Status prepare() const;
+  // Likewise, and writes a temporary file there.
+  Status try_writing() const;
+
+  // Makes the renames and removals so far survive a power cut.
+  void flush() const;
+
+  // For the doctor: a warning if another user owns, or can write to, the state directory or its folder of
+  // markers. Returns nullopt for a chosen lock directory.
+  std::optional<Finding> examine() const;
+
+ private:
+  std::string state_directory_;
+  std::string path_;
+  bool is_lock_directory_;
+};
+
+}  // namespace klock

@@ -104,6 +104,7 @@ klock_test(unit.races DEEP ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtes
 klock_test(unit.deadlines DEEP ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${deadlines})
 if(NOT KLOCK_SANITIZE STREQUAL "thread")
   add_subdirectory(unit/store/rules/simulation)
+  add_subdirectory(unit/app/simulation)
 endif()
 
 set(redis_setups Cluster NoScripts RedisSocket Redlock Sentinel Tls)

@@ -50,10 +50,10 @@ struct CallChoice {
 
 // `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its placeholders.
 struct EachRequest : RunRequest {
-  std::optional<std::string> round;  // --once: the key of the items' markers
-  std::size_t parallel = 1;          // -P
-  std::size_t max_args = 1;          // the most items of one command
-  bool null = false;                 // -0
+  std::optional<std::string> once_key;  // --once: the key of the items' markers
+  std::size_t parallel = 1;             // -P
+  std::size_t max_args = 1;             // the most items of one command
+  bool null = false;                    // -0
   bool changed = false;
   bool clear = false;  // never together with `dry_run`
   std::optional<std::size_t> max_failures = {};

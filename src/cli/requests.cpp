@@ -39,8 +39,8 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
 
 Status add_round(const ParsedWords& words, EachRequest& request) {
   request.changed = is_given(words, "changed");
-  request.round = value_of(words, "once");
-  return request.round ? check_once_key(*request.round) : Status();
+  request.once_key = value_of(words, "once");
+  return request.once_key ? check_once_key(*request.once_key) : Status();
 }
 
 Status add_drain(const ParsedWords& words, EachRequest& request) {

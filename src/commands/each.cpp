@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 // `klock each`: a shared run of NAME, whose work is to dispatch the items (app/each).
-#include "app/each/call_guard.hpp"
-#include "app/each/dispatcher.hpp"
 #include "app/each/drain.hpp"
 #include "app/each/item_marks.hpp"
+#include "app/each/processes/event_loop.hpp"
+#include "app/each/processes/invocation_guard.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
 #include "app/marks/other_marks.hpp"
@@ -26,7 +26,8 @@ void plan_call(Plan& plan) {
   Claim& claim = plan.claims.front();
   claim.who.is_reader = claim.job->is_reader = false;
   claim.job->is_call = true;
-  claim.is_pipelined = plan.is_call = true;
+  claim.connection = ConnectionUse::always_shared;
+  plan.is_call = true;
 }
 
 // Returns false after it has reported a failure, which counts as one of --output would.
@@ -59,15 +60,13 @@ void renew_beside(Run& run, const std::function<void()>& task) {
   Lease& lease = run.locks->first().lease;
   if (lease.deadline == k_never) return task();
   Claim claim = run.plan.claims.front();
-  claim.is_pipelined = claim.reclaim = false;  // an attached hold lacks the fence
+  claim.connection = ConnectionUse::own;
   const Context context = reopen_context(run.context());
-  const auto hold = context.store->attach(std::move(claim));
-  Renewer renewer(
-      *hold, lease, run.settings.ttl.value, [](Instant) {}, Renewer::WhenAsked::go_on);
-  static_cast<void>(renewer.start(renewer.first_due()));
+  HeldLocks beside(*context.store, {claim}, lease);
+  static_cast<void>(beside.keep_leases());
   task();
-  renewer.stop();
-  lease.deadline = renewer.deadline();
+  beside.stop_renewing();
+  lease.deadline = beside.deadline();
 }
 
 // Whoever waits for the name should find the last reports, so they are stored before the release if possible.
@@ -88,7 +87,7 @@ void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std:
     reporter.finish(last, {review, false}, time);
 }
 
-void settle_left_items(Run& run, const CallState& state) {
+void settle_left_items(Run& run, const InvocationState& state) {
   if (!state.has_result()) record_refusal(run);
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
@@ -98,15 +97,16 @@ Status call_steps(Run& run, Batch& batch) {
   const KeptConnection connection(*run.context().store);
   KLOCK_TRY(can_start, plan_run(run, plan_call));
   if (!can_start || !prepare_output_dir(run, batch)) return {};
-  KLOCK_TRY(guard, CallGuard::plan(run, batch));
+  KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
+  plan_invocation_guard(run, batch, *guards);
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
-  begin_call(run);
-  guard->fork_slots();
-  CallState state;
+  begin_invocation(run);
+  guards->fork_first();
+  InvocationState state;
   const auto present_report = [&, call = report_of_call(run)] { return state.complete(call, batch); };
   Reporter reporter(run.context(), batch.names.batch(), present_report);
-  auto dispatched = dispatch_items(run, batch, *guard, state);
+  auto dispatched = dispatch_items(run, batch, *guards, state);
   if (!dispatched) run.locks->give_up(dispatched.error().what);
   KLOCK_TRY(end, std::move(dispatched));
   Work work{std::move(end.outcome)};
@@ -188,7 +188,7 @@ int each(const EachRequest& request) {
   auto context = open_context(request.flags, request.drain ? "wait" : "each");
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
-  if (request.round.value_or("done") == "done" && !settings.once_ttl.given())
+  if (request.once_key.value_or("done") == "done" && !settings.once_ttl.given())
     settings.once_ttl.value = k_longest_marker_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;

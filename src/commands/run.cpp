@@ -40,9 +40,9 @@ Status run_steps(Run& run) {
   // warn). This process renews the leases and passes signals on. The step returns only when everything that
   // had to stop has stopped.
   KLOCK_TRY(work, supervise_work(run));
-  flush_work(run, work);
 
-  // Release: only now, so that the next holder never meets our command.
+  // Release: only now, so that the next holder never meets our command. With --once, the disks are
+  // flushed first, and the release sets the mark.
   release_locks(run, work);
 
   // Report: the command's own status stands only if it had its locks all the time.

@@ -11,7 +11,7 @@ Milliseconds RecordingAcquisition::end_wait() {
 }
 
 void RecordingAcquisition::record_no_lock(const WaitEnd& end) {
-  if (claim_.in_series) return;
+  if (claim_.is_item) return;
   Event event = event_of(end.kind, claim_);
   event.waited = end_wait();
   event.reason = end.reason;
@@ -26,7 +26,7 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
   if (recorder_->store().capabilities().leases || claim_.detached)
     start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
   start.waited = end_wait();
-  if (claim_.in_series) start.scope = Event::Scope::statistics;
+  if (claim_.is_item) start.scope = Event::Scope::statistics;
   // A run logs `acquired` later, so that its command is not delayed. A script's hold has no command to start,
   // so it is logged at once. So is a run whose job has another name than its lock, because `klock pause -w`
   // finds it only by its record.

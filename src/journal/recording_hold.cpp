@@ -53,7 +53,7 @@ void RecordingHold::record_result() {
   counted.who.has_result = false;
   counted.result = counted_result(result(), stop_request_ ? EventKind::forced : EventKind::released);
   counted.result_only = true;
-  if (claim_.in_series) counted.scope = Event::Scope::statistics;
+  if (claim_.is_item) counted.scope = Event::Scope::statistics;
   if (end_of_run_) counted.job.reset();
   static_cast<void>(recorder_->record(counted));
 }
@@ -92,9 +92,9 @@ void RecordingHold::record_end(EventKind kind, Recorder::To to) {
 }
 
 void RecordingHold::write_end(Event end, Recorder::To to) const {
-  if (claim_.in_series) end.scope = Event::Scope::statistics;
+  if (claim_.is_item) end.scope = Event::Scope::statistics;
   static_cast<void>(recorder_->record(end, to));
-  if (!claim_.in_series || (is_quiet_ && end.kind == EventKind::released)) return;
+  if (!claim_.is_item || (is_quiet_ && end.kind == EventKind::released)) return;
   Event start = event(EventKind::acquired);
   start.fence = end.fence;
   start.wall_us = end.wall_us - 1000 * end.held.value_or(Milliseconds()).count();
@@ -134,7 +134,7 @@ void RecordingHold::record_renewal(const Renewal& renewal) {
 Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt interrupt) {
   if (extend == Extend::no) return inner_->confirm(deadline, interrupt);
   // An item may be taken ahead, and a dead call's guard logs no end for one that has not started.
-  if (!claim_.in_series) record_start();
+  if (!claim_.is_item) record_start();
   auto renewal = inner_->renew(deadline, interrupt);
   if (renewal) record_renewal(*renewal);
   return renewal;
@@ -157,7 +157,7 @@ bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
 // process that removes a hold logs the end itself. Returns true, so that the end is logged, if the log cannot
 // be read or the store logs events itself.
 bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
-  if (claim_.in_series) return command_started_;
+  if (claim_.is_item) return command_started_;
   if (recorder_->store().capabilities().logs_events) return true;
   const auto page = recorder_->store().history().events({}, deadline, interrupt);
   if (!page) return true;

@@ -23,8 +23,7 @@ class RecordingHold final : public Hold {
                 std::optional<Grant> grant);
 
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
-  void announce_check(Extend extend) override { inner_->announce_check(extend); }
-  void announce_release(const HoldEnd& end) override { inner_->announce_release(end); }
+  Pipelined* pipelined() override { return inner_->pipelined(); }
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;

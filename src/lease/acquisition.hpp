@@ -43,7 +43,7 @@ class Acquisition {
 
   // Optional: starts the first attempt without waiting for the answer, so that the caller can do other
   // start-up work meanwhile. It starts no thread, so the caller may fork. A failure shows in attempt(). For
-  // Claim::in_series it only announces the attempt; see Hold::announce_check().
+  // Claim::is_item only a HoldRequest may call it.
   virtual void begin(bool /*enqueue*/, Instant /*deadline*/, Interrupt /*interrupt*/) {}
 
   // Takes the lock if it is free and no waiter is ahead of us. A success whose reply was lost is recognised

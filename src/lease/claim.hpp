@@ -79,6 +79,13 @@ struct JobRef {
   Duration time_to_record{};
 };
 
+// Whether a claim may use the connection of its store. While it does, only the store's thread may use it.
+enum class ConnectionUse {
+  own,
+  shared_until_held,  // such claims that wait at the same time must have the same token
+  always_shared       // under a KeptConnection, for HoldRequest. Nobody calls Hold::wait_for_change()
+};
+
 // One run's request for one lock. It is fixed before anything is sent.
 struct Claim {
   LockName lock;
@@ -106,19 +113,21 @@ struct Claim {
   bool changes_mode = false;  // the claim follows its owner's hold in another mode, and so ignores a pause
   std::size_t earlier_locks = 0;  // how many locks of --also this process takes before this one
   std::size_t queues = 1;         // in how many queues this process waits for the first free item of --one-of
-  // Until Acquisition::take_hold(), the claim is used by the same thread as its store, which may therefore
-  // serve both over one connection. Such claims that wait at the same time must have the same token.
-  bool shares_connection = false;
-  // The claim uses its store's connection as a holder too, under a KeptConnection. So only the thread that
-  // uses the store may use the hold, and nobody calls Hold::wait_for_change(). See Hold::announce_check().
-  bool is_pipelined = false;
-  // The claim is for an item of a batch, and is pipelined. It has `once`, and never enters a queue. The
-  // statistics count its hold, but the log gets the start only with an end that is not HoldEnd::is_quiet.
-  bool in_series = false;
+  ConnectionUse connection = ConnectionUse::own;
+  // The claim is for an item of a batch. It has `once`, always shares its connection, and never enters a
+  // queue. The statistics count its hold, but the log gets the start only with an end that is not
+  // HoldEnd::is_quiet.
+  bool is_item = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
   std::optional<JobRef> job = {};
 };
+
+// `claim` for LockStore::attach(). Restoring a hold needs its fence, which only its taker knows.
+inline Claim for_attached_hold(Claim claim) {
+  claim.reclaim = false;
+  return claim;
+}
 
 // The error (config) for a nested run that wants a lock in a stronger mode than the outer run holds it in.
 Unexpected<Error> asks_for_more(Mode held, Mode wanted);

@@ -84,7 +84,7 @@ struct Event {
   // If true, the statistics count only `result`, because the end of the hold is yet to come or has been
   // counted already.
   bool result_only = false;
-  // Who gets the event. The start of a hold with Claim::in_series is counted at once, and logged later or
+  // Who gets the event. The start of a hold with Claim::is_item is counted at once, and logged later or
   // never.
   enum class Scope { all, statistics, log } scope = Scope::all;
   std::optional<JobRef> job = {};  // Claim::job, if the run itself reports the event

@@ -54,7 +54,7 @@ class MarkerStore {
   // error, some may be written.
   virtual Status add_markers(const std::vector<NewMarker>& markers, Instant deadline,
                              Interrupt interrupt) = 0;
-  // Completes the markers that releases with Claim::in_series have written: a crash may undo them until then.
+  // Completes the markers that releases with Claim::is_item have written: a crash may undo them until then.
   virtual void flush_markers() {}
   // Lets those of `markers` last for `keep` from now that have less than k_marker_due left, and are not
   // Marker::is_fixed. Never brings back a marker that is gone.

@@ -17,6 +17,8 @@
 
 namespace klock {
 
+class Pipelined;
+
 // A confirmed hold. `deadline` is safe: the store cannot give the lock to anyone else before it, as it is
 // counted from before the request was sent, less the drift allowance (1 % + 2 ms). `deadline` is k_never if
 // the hold needs no renewal (kernel locks).
@@ -69,7 +71,7 @@ struct HoldEnd {
   bool write_marker = false;  // marks Claim::once as completed in the same step, if the hold is still ours
   bool found_done = false;    // the check of --unless has found the work done: a success of the job
   std::string note = {};      // for that marker; see Marker::note
-  bool is_quiet = false;      // for Claim::in_series: the log gets nothing, unless the release was forced
+  bool is_quiet = false;      // for Claim::is_item: the log gets nothing, unless the release was forced
 };
 
 // done: our hold has ended. not_mine: somebody else has the lock. gone: our hold was missing, and no other
@@ -117,11 +119,8 @@ class Hold {
   enum class Extend { no, yes };
   virtual Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) = 0;
 
-  // For Claim::is_pipelined: these say which call comes next, and do not block. The first such call of any
-  // hold sends all announced requests together, and the others find their answers. Precondition: that call
-  // follows, with the same `extend` or `end`. An announced release is tried only once.
-  virtual void announce_check(Extend /*extend*/) {}
-  virtual void announce_release(const HoldEnd& /*end*/) {}
+  // For HoldRequest. nullptr: the hold makes its requests alone.
+  virtual Pipelined* pipelined() { return nullptr; }
 
   // Blocks until renew() may have something new to report, such as a stop request.
   virtual Result<Wake> wait_for_change(Instant until, Interrupt interrupt) = 0;
@@ -135,9 +134,10 @@ class Hold {
   virtual Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) = 0;
 
   // For a holder that considers the hold lost, even if the store has not said so, and whose work is dead.
-  // Logs the loss, and ends a lease that is still ours. Best effort: takes 300 ms at most.
+  // Logs the loss, and ends a lease that is still ours. Best effort.
+  static constexpr Duration k_time_to_log_loss = Milliseconds(300);
   void release_as_lost(const std::string& reason) {
-    static_cast<void>(release({EventKind::lost, reason}, BootClock::now() + Milliseconds(300), {}));
+    static_cast<void>(release({EventKind::lost, reason}, BootClock::now() + k_time_to_log_loss, {}));
   }
 
   // Sets whether the command counts as started; at first it does not. From then on Claim::min_hold applies,

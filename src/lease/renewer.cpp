@@ -65,9 +65,8 @@ std::optional<Lost> loss_in(const Renewal& renewal) {
   return std::nullopt;
 }
 
-Renewer::Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
-                 WhenAsked when_asked)
-    : hold_(hold), lease_(lease), ttl_(ttl), on_extended_(std::move(on_extended)), when_asked_(when_asked) {}
+Renewer::Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended)
+    : hold_(hold), lease_(lease), ttl_(ttl), on_extended_(std::move(on_extended)) {}
 
 Renewer::~Renewer() {
   stop();
@@ -202,7 +201,7 @@ bool Renewer::renew_once(Instant now) {
   // After the first stop request, report another only if it is a release by token, which may end the hold at
   // once.
   if (!std::exchange(asked_, true) || renewed.stop->released) report(StopAsked{std::move(*renewed.stop)});
-  return when_asked_ == WhenAsked::go_on;
+  return true;
 }
 
 }  // namespace klock

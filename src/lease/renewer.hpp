@@ -15,8 +15,8 @@
 
 namespace klock {
 
-// The events that the renewal thread reports, in order. Renewal ends after Lost, and with WhenAsked::end also
-// after StopAsked.
+// The events that the renewal thread reports, in order. Renewal ends after Lost. It goes on after StopAsked,
+// as the holder may have to wait for work that cannot be stopped.
 struct Trouble {
   Error error;
   Instant deadline;
@@ -71,11 +71,8 @@ std::optional<Lost> loss_in(const Renewal& renewal);
 // passes.
 class Renewer {
  public:
-  enum class WhenAsked { end, go_on };  // after a stop request: stop renewing, or keep renewing
-
   // `on_extended` is called from the thread with each confirmed new deadline; it must not block.
-  Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
-          WhenAsked when_asked = WhenAsked::end);
+  Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended);
   ~Renewer();  // calls stop()
 
   // When the first renewal is due, so that the thread must be running by then; k_never if there is no lease.
@@ -130,7 +127,6 @@ class Renewer {
   Lease lease_;
   const Duration ttl_;
   const std::function<void(Instant)> on_extended_;
-  const WhenAsked when_asked_;
   RenewalTries tries_{ttl_};
   bool ends_only_ = false;
   bool started_ = false;

@@ -127,6 +127,7 @@ class Guard : private CommandState {
   bool has_missed_a_process() const;
   bool can_serve_again() const;
   void finish();
+  [[noreturn]] void stay_for_mark();
   void await_hand_over();
   void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
 
@@ -371,7 +372,7 @@ void Guard::leave() {
   detach_stdio(signals_.get());
   stderr_.reset();
   if (shared_.passed_on != 0) raise(shared_.passed_on);
-  if (options_.before_release) options_.before_release();
+  if (options_.before_release) options_.before_release(shared_.deadline());
   label_.reset();
   holds_.clear();
   incoming_.clear();
@@ -570,8 +571,9 @@ bool Guard::can_serve_again() const {
 
 void Guard::finish() {
   last_resort_.disarm();
-  if (options_.on_success && status_ == 0 && cause_ == StopCause::none && shared_.passed_on == 0)
-    options_.on_success();
+  const bool tells_success = options_.on_success && !at_check_ && status_ == 0 && cause_ == StopCause::none &&
+                             shared_.passed_on == 0;
+  if (tells_success) options_.on_success();
   if (keep_leader_) reap(command_);
   if (!socket_) {
     holds_.clear();  // a write to stderr may block
@@ -586,6 +588,7 @@ void Guard::finish() {
   // Processes that keep the lock need a keeper from now on, or a stop, and a frozen klock would see to
   // neither.
   if (options_.on_stopped && (cause_ != StopCause::none || has_living_child())) kill(getppid(), SIGCONT);
+  if (tells_success && options_.before_release) stay_for_mark();
   if (!at_check_) holds_.clear();
   shared_.stays.store(options_.on_stopped && cause_ == StopCause::none && klock_ != 0 && has_living_child());
   const bool goes_idle = !at_check_ && can_serve_again();
@@ -597,6 +600,14 @@ void Guard::finish() {
   await_hand_over();
   if (!std::exchange(at_check_, false) && !goes_idle) _exit(0);
   static_cast<CommandState&>(*this) = CommandState{};
+}
+
+// The locks stay taken until the mark is set. The klock process kills us once that is done.
+void Guard::stay_for_mark() {
+  report(ReportKind::ended, status_);
+  wait_ready(socket_.get(), POLLHUP, k_never, {});
+  if (options_.make_label) label_ = above_stdio(options_.make_label());
+  leave();
 }
 
 // pkill(1) may kill the command and, a moment later, klock, which then starts no keeper for the command's

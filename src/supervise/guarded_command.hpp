@@ -65,8 +65,9 @@ struct CommandOptions {
   // If klock or the guard has received an ending signal, that signal is blocked and pending.
   std::function<void(bool started, Instant deadline)> on_klock_gone;
   // The guard calls this just before on_klock_gone, while it still has the descriptors of the locks.
-  std::function<void()> before_release;
-  // The guard calls this when the command has exited with 0, and was neither stopped nor asked to end.
+  std::function<void(Instant deadline)> before_release;
+  // The guard calls this when the command has exited with 0, and was neither stopped nor asked to end. If
+  // before_release is set too, the guard then stays until this object is destroyed or the klock process dies.
   std::function<void()> on_success;
   // The guard calls this when a stop has ended the command but not all its descendants, while the klock
   // process lives, which may be frozen or blocked. The function stops further processes, and kills them by

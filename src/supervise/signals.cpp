@@ -112,10 +112,10 @@ void SignalReader::watch_all() {
   signalfd(fd_.get(), &watched_, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-std::optional<signalfd_siginfo> SignalReader::take() {
+std::optional<signalfd_siginfo> take_signal(int fd) {
   signalfd_siginfo info;
   for (;;) {
-    const ssize_t got = read(fd_.get(), &info, sizeof info);
+    const ssize_t got = read(fd, &info, sizeof info);
     if (got < 0 && errno == EINTR) continue;
     if (got != static_cast<ssize_t>(sizeof info)) return std::nullopt;
     const bool our_own_pipe =

@@ -15,6 +15,10 @@
 
 namespace klock {
 
+// Returns the next pending signal of a signalfd, if any, without blocking. A SIGPIPE that we caused
+// ourselves, by writing to a closed pipe, is dropped.
+std::optional<signalfd_siginfo> take_signal(int fd);
+
 // Blocks each signal that can be caught and forwarded, and makes it readable from fd(). It leaves alone the
 // synchronous faults (SEGV, BUS, FPE, ILL, TRAP, SYS, ABRT), TSTP, TTIN, TTOU, and any signal that was
 // ignored when klock started (nohup). SIGCHLD is blocked but not read, and is reset to its default, as an
@@ -32,9 +36,7 @@ class SignalReader {
   Result<SignalReader> reopen() const;
 
   int fd() const { return fd_.get(); }
-  // Returns the next pending signal, if any, without blocking. A SIGPIPE that we caused ourselves, by writing
-  // to a closed pipe, is dropped.
-  std::optional<signalfd_siginfo> take();
+  std::optional<signalfd_siginfo> take() { return take_signal(fd_.get()); }
 
   // The signal state that klock started with, which the command must get back.
   const sigset_t& original_mask() const { return original_mask_; }

@@ -14,12 +14,10 @@ SimulatedBatch::SimulatedBatch(BatchPlan plan, unsigned seed)
   for (std::size_t i = 0; i < calls.size(); ++i) {
     Call& call = calls[i];
     call.index = i;
-    call.text.assign(plan_.items, 'x');
-    for (const char& letter : call.text) call.items.emplace_back(&letter, 1);
     call.numbers.resize(plan_.items);
     std::iota(call.numbers.begin(), call.numbers.end(), 0);
     if (plan_.is_shuffled) std::ranges::shuffle(call.numbers, random_);
-    call.schedule.emplace(call.items, plan_.limits);
+    call.schedule.emplace(plan_.items, plan_.limits);
     after(Milliseconds(i == 0 ? 0 : random_() % 50), call, [] {});
   }
   for (Instant second{}; !events_.empty() && !::testing::Test::HasFailure();) {
@@ -66,14 +64,14 @@ void SimulatedBatch::read(Call& call, Event at_store, Event on_answer) {
   });
 }
 
-std::size_t SimulatedBatch::number_of(const Call& call, std::string_view item) {
-  return call.numbers[static_cast<std::size_t>(item.data() - call.text.data())];
+std::size_t SimulatedBatch::number_of(const Call& call, ItemIndex item) {
+  return call.numbers[item];
 }
 
-ItemState SimulatedBatch::state_of(std::size_t item) const {
-  if (marked_[item]) return ItemState::done;
-  if (holders_[item] != nullptr) return ItemState::running;
-  return plan_.state_of ? plan_.state_of(item, now) : ItemState::pending;
+StoredState SimulatedBatch::state_of(std::size_t item) const {
+  if (marked_[item]) return StoredState::done;
+  if (holders_[item] != nullptr) return StoredState::running;
+  return plan_.state_of ? plan_.state_of(item, now) : StoredState::pending;
 }
 
 void SimulatedBatch::follow(Call& call) {
@@ -107,12 +105,12 @@ void SimulatedBatch::perform(Call& call, Schedule::Step::Kind kind) {
   if (kind == Kind::next_pass) schedule.next_pass(now);
   if (kind == Kind::recount) recount(call);
   if (kind == Kind::give_back)
-    for (const std::string_view item : schedule.give_back()) give_back(call, item);
+    for (const ItemIndex item : schedule.give_back()) give_back(call, item);
   if (kind != Kind::flush) return;
   schedule.begin_flush(flushes.emplace_back(now));
   after(plan_.flush_time, call, [this, &call, items = std::exchange(call.unflushed, {})] {
     call.schedule->on_flushed(now);
-    for (const std::string_view item : items) mark(call, item);
+    for (const ItemIndex item : items) mark(call, item);
   });
 }
 
@@ -123,8 +121,8 @@ void SimulatedBatch::read_marks(Call& call, const Items& items,
   read(
       call,
       [=, this, &call] {
-        for (const std::string_view item : items)
-          marked->push_back(state_of(number_of(call, item)) == ItemState::done);
+        for (const ItemIndex item : items)
+          marked->push_back(state_of(number_of(call, item)) == StoredState::done);
       },
       [=] { then(*marked); });
 }
@@ -139,7 +137,7 @@ void SimulatedBatch::recount(Call& call) {
 // The locks are read in one round trip, and the marks in another.
 void SimulatedBatch::inspect(Call& call) {
   const Items items = call.schedule->begin_inspection(now);
-  const auto states = std::make_shared<std::vector<ItemState>>();
+  const auto states = std::make_shared<std::vector<StoredState>>();
   const auto is_drained = std::make_shared<bool>();
   const auto on_answer = [=, this, &call] {
     const auto is_at_work = [](const Call& one) { return !one.has_ended; };
@@ -152,7 +150,7 @@ void SimulatedBatch::inspect(Call& call) {
   read(
       call,
       [=, this, &call] {
-        for (const std::string_view item : items) states->push_back(state_of(number_of(call, item)));
+        for (const ItemIndex item : items) states->push_back(state_of(number_of(call, item)));
       },
       [=, this, &call] {
         read(
@@ -171,15 +169,15 @@ void SimulatedBatch::take(Call& call) {
   ++takes;
   const auto ends = std::make_shared<std::vector<std::optional<ItemEnd>>>();
   const auto at_store = [=, this, &call] {
-    for (const std::string_view item : items) {
-      const ItemState state = state_of(number_of(call, item));
-      if (state == ItemState::pending) holders_[number_of(call, item)] = &call;
-      if (state == ItemState::done || state == ItemState::running) ++lost_races;
-      ends->push_back(state == ItemState::pending
+    for (const ItemIndex item : items) {
+      const StoredState state = state_of(number_of(call, item));
+      if (state == StoredState::pending) holders_[number_of(call, item)] = &call;
+      if (state == StoredState::done || state == StoredState::running) ++lost_races;
+      ends->push_back(state == StoredState::pending
                           ? std::nullopt
-                          : std::optional(state == ItemState::done      ? ItemEnd::skipped
-                                          : state == ItemState::running ? ItemEnd::busy
-                                                                        : ItemEnd::paused));
+                          : std::optional(state == StoredState::done      ? ItemEnd::skipped
+                                          : state == StoredState::running ? ItemEnd::busy
+                                                                          : ItemEnd::paused));
     }
   };
   const auto on_answer = [=, this, &call] {
@@ -193,7 +191,7 @@ void SimulatedBatch::take(Call& call) {
   request(call, at_store, on_answer, [=, this, &call] {
     call.schedule->on_taken({items.size(), ItemEnd::untried}, now);
     call.schedule->put_off_requests(now + Milliseconds(20));
-    for (const std::string_view item : items) give_back(call, item);
+    for (const ItemIndex item : items) give_back(call, item);
   });
 }
 
@@ -212,7 +210,7 @@ void SimulatedBatch::check_start(Call& call, const Items& items) {
 }
 
 void SimulatedBatch::check_locks(Call& call, const Items& items) {
-  for (const std::string_view item : items) {
+  for (const ItemIndex item : items) {
     const std::size_t number = number_of(call, item);
     EXPECT_TRUE(holders_[number] == &call && !marked_[number])
         << "an item starts without its lock, or is done";
@@ -223,12 +221,12 @@ void SimulatedBatch::check_locks(Call& call, const Items& items) {
 
 void SimulatedBatch::start(Call& call) {
   Schedule& schedule = *call.schedule;
-  const Items items = schedule.start([](std::string_view) { return true; });
+  const Items items = schedule.start([](ItemIndex) { return true; });
   check_start(call, items);
   check_locks(call, items);
   if (happens(plan_.unstarted_percent)) {
     const ItemEnd why = happens(50) ? ItemEnd::untried : ItemEnd::changed;
-    for (const std::string_view item : items) {
+    for (const ItemIndex item : items) {
       schedule.on_end(item, why, now);
       if (why == ItemEnd::changed) call.tried.insert(number_of(call, item));
       why == ItemEnd::untried ? give_back(call, item) : release(call, item, false, [] {});
@@ -236,7 +234,7 @@ void SimulatedBatch::start(Call& call) {
     --call.commands;
     return schedule.on_command_end(std::nullopt);
   }
-  for (const std::string_view item : items) {
+  for (const ItemIndex item : items) {
     EXPECT_TRUE(call.tried.insert(number_of(call, item)).second) << "an item has a second turn";
     starts.push_back({call.index, number_of(call, item), now});
   }
@@ -254,7 +252,7 @@ void SimulatedBatch::end_command(Call& call, const Items& items) {
   --call.commands;
   const bool fails =
       happens(plan_.failing_percent) || plan_.failing_items.contains(number_of(call, items.front()));
-  for (const std::string_view item : items) {
+  for (const ItemIndex item : items) {
     if (fails) {
       ++call.failed;
       call.schedule->on_end(item, ItemEnd::failed, now);
@@ -267,7 +265,7 @@ void SimulatedBatch::end_command(Call& call, const Items& items) {
   }
 }
 
-void SimulatedBatch::release(Call& call, std::string_view item, bool marks_it, const Event& then) {
+void SimulatedBatch::release(Call& call, ItemIndex item, bool marks_it, const Event& then) {
   const std::size_t number = number_of(call, item);
   const auto at_store = [=, this, &call] {
     if (holders_[number] != &call) return;
@@ -284,7 +282,7 @@ void SimulatedBatch::release(Call& call, std::string_view item, bool marks_it, c
       [=, this, &call] { release(call, item, marks_it, then); });
 }
 
-void SimulatedBatch::mark(Call& call, std::string_view item) {
+void SimulatedBatch::mark(Call& call, ItemIndex item) {
   call.unmarked[number_of(call, item)] = now;
   release(call, item, true, [=, this, &call] {
     ++call.done;
@@ -293,7 +291,7 @@ void SimulatedBatch::mark(Call& call, std::string_view item) {
   });
 }
 
-void SimulatedBatch::give_back(Call& call, std::string_view item) {
+void SimulatedBatch::give_back(Call& call, ItemIndex item) {
   given_back += call.ready.erase(number_of(call, item));
   release(call, item, false, [item, &call] { call.schedule->on_returned(item); });
 }

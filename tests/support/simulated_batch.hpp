@@ -29,7 +29,7 @@ struct BatchPlan {
   Instant outage_from = k_never, outage_until = k_never;
   Instant drain_at = k_never;
   // What somebody outside of the simulation does with an item.
-  std::function<ItemState(std::size_t item, Instant now)> state_of = {};
+  std::function<StoredState(std::size_t item, Instant now)> state_of = {};
   std::function<void(const class SimulatedBatch&)> each_second = {};
 };
 
@@ -42,9 +42,7 @@ class SimulatedBatch {
   };
   struct Call {
     std::size_t index = 0;
-    std::string text;                  // one byte for each item
-    Items items;                       // views into `text`
-    std::vector<std::size_t> numbers;  // by position
+    std::vector<std::size_t> numbers;  // by index
     std::optional<Schedule> schedule;
     bool has_ended = false;
     Instant wakes = k_never;
@@ -74,8 +72,8 @@ class SimulatedBatch {
   void after(Duration delay, Call& call, Event event);
   void request(Call& call, Event at_store, Event on_answer, Event on_error);
   void read(Call& call, Event at_store, Event on_answer);
-  static std::size_t number_of(const Call& call, std::string_view item);
-  ItemState state_of(std::size_t item) const;
+  static std::size_t number_of(const Call& call, ItemIndex item);
+  StoredState state_of(std::size_t item) const;
   void follow(Call& call);
   void perform(Call& call, Schedule::Step::Kind kind);
   void read_marks(Call& call, const Items& items, const std::function<void(const std::vector<bool>&)>& then);
@@ -86,9 +84,9 @@ class SimulatedBatch {
   void check_start(Call& call, const Items& items);
   void check_locks(Call& call, const Items& items);
   void end_command(Call& call, const Items& items);
-  void release(Call& call, std::string_view item, bool marks, const Event& then);
-  void mark(Call& call, std::string_view item);
-  void give_back(Call& call, std::string_view item);
+  void release(Call& call, ItemIndex item, bool marks, const Event& then);
+  void mark(Call& call, ItemIndex item);
+  void give_back(Call& call, ItemIndex item);
   void check_end(const Call& call) const;
   void check_turns(const Call& call) const;
 

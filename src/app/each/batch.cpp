@@ -7,33 +7,33 @@
 
 namespace klock {
 
-Batch::Batch(const EachRequest& each, ItemLine item_line, ItemNames item_names, Items list)
+Batch::Batch(const EachRequest& each, ItemLine item_line, ItemNames item_names, ItemTexts list)
     : request(each),
       line(std::move(item_line)),
       names(std::move(item_names)),
-      items(std::move(list)),
-      round(normal_word(each.round.value_or("done"))) {
+      texts(std::move(list)),
+      key(normal_word(each.once_key.value_or("done"))) {
   if (!request.changed) return;
-  files_.reserve(items.size());
-  for (const std::string_view item : items) files_.push_back(cached_file_state(item));
+  files_.reserve(texts.size());
+  for (const std::string_view item : texts) files_.push_back(cached_file_state(item));
 }
 
-const FileState* Batch::file_of(std::string_view item) const {
-  return request.changed ? &files_.at(position_of(item)) : nullptr;
+const FileState* Batch::file_of(ItemIndex item) const {
+  return request.changed ? &files_.at(item) : nullptr;
 }
 
 bool Batch::are_all_files_missing() const {
   return !files_.empty() && std::ranges::all_of(files_, &FileState::is_missing);
 }
 
-bool Batch::is_done_by(std::string_view item, const std::string& note,
-                       FileState (*look)(std::string_view)) const {
+bool Batch::is_done_by(ItemIndex item, const std::string& note, FileState (*look)(std::string_view)) const {
   if (request.changed) return is_version_in_note(note, *file_of(item));
-  return request.round || note.empty() || !is_other_file(note, look(item));
+  return request.once_key || note.empty() || !is_other_file(note, look(texts[item]));
 }
 
-Result<std::vector<std::string>> Batch::command_of(const Items& some) const {
-  for (const std::string_view item : some) KLOCK_CHECK(line.check(item));
+Result<std::vector<std::string>> Batch::command_of(const Items& items) const {
+  ItemTexts some;
+  for (const ItemIndex item : items) KLOCK_CHECK(line.check(some.emplace_back(texts[item])));
   std::vector<std::string> words = line.words_for(some);
   if (!request.shell_command) return words;
   // A | in an item must not decide on the shell, unless the item is the string.
@@ -48,14 +48,15 @@ Result<std::vector<std::string>> Batch::command_of(const Items& some) const {
   return argv;
 }
 
-std::vector<std::string> Batch::shown_command_of(std::string_view item) const {
-  std::vector<std::string> words = line.words_for({masked_urls(item)});
+std::vector<std::string> Batch::shown_command_of(ItemIndex item) const {
+  std::vector<std::string> words = line.words_for({masked_urls(texts[item])});
   return request.shell_command ? shell_command(words.front()) : words;
 }
 
-std::optional<std::string> Batch::output_path_of(std::string_view item) const {
+std::optional<std::string> Batch::output_path_of(ItemIndex item) const {
   if (!request.output_dir) return std::nullopt;
-  return *request.output_dir + (request.output_dir->ends_with('/') ? "" : "/") + names.output_name_of(item);
+  return *request.output_dir + (request.output_dir->ends_with('/') ? "" : "/") +
+         names.output_name_of(texts[item]);
 }
 
 std::string quoted_item(std::string_view item) {

@@ -3,12 +3,13 @@
 
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "util/text/join.hpp"
 #include "util/text/shell_word.hpp"
 
 namespace klock {
 
-FailureText describe_failed_command(const Batch& batch, const Settings& settings, std::string_view item,
+FailureText describe_failed_command(const Batch& batch, const Settings& settings, ItemIndex item,
                                     const CommandOutcome& end) {
   std::string cause = describe_end(end);
   if (const int signal = end.asked_to_end != 0 ? end.asked_to_end : end.passed_on; signal != 0)
@@ -16,8 +17,8 @@ FailureText describe_failed_command(const Batch& batch, const Settings& settings
   else if (end.stopped != StopCause::none)
     cause = "the command was stopped";
   std::string why = cause;
-  const auto script =
-      batch.line.is_item_the_string() ? std::optional(std::string(item)) : batch.request.shell_command;
+  const auto script = batch.line.is_item_the_string() ? std::optional(std::string(batch.texts[item]))
+                                                      : batch.request.shell_command;
   std::vector<std::string> hints{broken_pipe_hint(script, end)};
   RunOutcome outcome{batch.request.name};
   outcome.decide(end, settings, batch.shown_command_of(item).front(),
@@ -36,8 +37,7 @@ FailureText describe_failed_command(const Batch& batch, const Settings& settings
           end.exec_error || outcome.report.outcome == Outcome::completed ? cause : why};
 }
 
-FailureText describe_missing_program(const Batch& batch, std::string_view item,
-                                     const Plan::Missing& missing) {
+FailureText describe_missing_program(const Batch& batch, ItemIndex item, const Plan::Missing& missing) {
   const std::string program = batch.shown_command_of(item).front();
   return {describe_failed_start(program, missing.error), missing_program_hint(program, Caller::each),
           describe_failed_start("the command", missing.error)};

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "app/each/batch.hpp"
+#include "app/holds/command_outcome.hpp"
 #include "app/run/plan.hpp"
-#include "app/run/supervisor.hpp"
 
 namespace klock {
 
@@ -15,9 +15,9 @@ struct FailureText {
 };
 
 // Words the end of the command of `item` as `klock run` would, but in one line.
-FailureText describe_failed_command(const Batch& batch, const Settings& settings, std::string_view item,
+FailureText describe_failed_command(const Batch& batch, const Settings& settings, ItemIndex item,
                                     const CommandOutcome& end);
-FailureText describe_missing_program(const Batch& batch, std::string_view item, const Plan::Missing& missing);
+FailureText describe_missing_program(const Batch& batch, ItemIndex item, const Plan::Missing& missing);
 // For --changed. Precondition: `file` is neither regular nor missing.
 FailureText describe_unfit_file(const FileState& file);
 FailureText describe_other_file();  // without --changed

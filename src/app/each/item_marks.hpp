@@ -22,15 +22,12 @@ std::vector<bool> done_flags(const ItemMarks& marks);
 // Finds only the marks that a call may be writing now.
 Result<ItemMarks> read_new_marks(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt);
-// For the items without such a mark, also finds what a release up to 0.6.0 has stored.
-Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, const Items& items,
-                                 Interrupt interrupt);
 
 struct Inspection {
-  std::vector<ItemState> states;  // one for each item
-  std::vector<LockState> locks;   // likewise; all are free for a user who may not inspect locks
-  std::optional<Pause> pause;     // of NAME
-  std::optional<std::vector<Holder>> calls = {};  // the holders of NAME; nullopt for such a user
+  std::vector<StoredState> states;  // one for each item
+  std::vector<LockState> locks;     // likewise; all are free for a user who may not inspect locks
+  std::optional<Pause> pause;       // of NAME
+  std::optional<std::vector<Holder>> invocations = {};  // the holders of NAME; nullopt for such a user
   std::optional<ProcessInfo> drained_by = {};
   ItemMarks marks = {};  // one for each item
 };
@@ -54,7 +51,7 @@ struct MarksAtStart {
   Status extended = {};
 };
 // Calls read_all_marks() and find_refused_items(). With `extends`, also extends the marks that are done, if
-// they are of a round without --once-ttl.
+// they are of a key of --once without --once-ttl.
 Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
                                          bool extends, Interrupt interrupt);
 

@@ -1,39 +1,42 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/item_take.hpp"
 
-#include "app/each/item_marks.hpp"
+#include "app/each/earlier_marks.hpp"
+#include "app/locking/make_claim.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/inherited_fence.hpp"
+#include "app/run/plan.hpp"
+#include "supervise/program.hpp"
+#include "util/files/base_name.hpp"
+
+#include <deque>
 
 namespace klock {
 namespace {
 
-Status take_locks(const Batch& batch, PipelinedHolds& holds, ItemTake& take) {
-  std::vector<std::size_t> places;
-  std::vector<std::pair<HoldId, Claim>> claims;
+bool needs_lock(const Batch& batch, ItemIndex item) {
+  const FileState* const file = batch.file_of(item);
+  return file == nullptr || file->is_regular;
+}
+
+void read_attempts(const Batch& batch, std::vector<TakenLock>& locks, ItemTake& take) {
+  auto next = locks.begin();
   for (std::size_t i = 0; i < take.holds.size(); ++i) {
-    const ItemHold& one = take.holds[i];
-    if (const FileState* const file = batch.file_of(one.item); file != nullptr && !file->is_regular) continue;
-    places.push_back(i);
-    claims.emplace_back(one.id, one.claim);
-  }
-  if (claims.empty()) return {};
-  KLOCK_TRY(taken, holds.take(std::move(claims)));
-  for (std::size_t k = 0; k < places.size(); ++k) {
-    ItemHold& one = take.holds[places[k]];
-    if (auto* const lease = std::get_if<Lease>(&taken[k].attempt)) {
+    ItemHold& one = take.holds[i];
+    if (!needs_lock(batch, one.index)) continue;
+    TakenLock& lock = *next++;
+    if (auto* const lease = std::get_if<Lease>(&lock.attempt)) {
       one.lease = std::move(*lease);
-      one.descriptors = std::move(taken[k].descriptors);
-    } else if (const auto* const busy = std::get_if<Busy>(&taken[k].attempt)) {
-      take.ends[places[k]] = busy->pause ? ItemEnd::paused : ItemEnd::busy;
-    } else if (const Marker& mark = std::get<Completed>(taken[k].attempt).marker;
-               batch.is_done_by(one.item, mark.note, current_file_state)) {
-      take.ends[places[k]] = ItemEnd::skipped;
+      one.descriptors = std::move(lock.descriptors);
+    } else if (const auto* const busy = std::get_if<Busy>(&lock.attempt)) {
+      take.ends[i] = busy->pause ? ItemEnd::paused : ItemEnd::busy;
+    } else if (const Marker& mark = std::get<Completed>(lock.attempt).marker;
+               batch.is_done_by(one.index, mark.note, current_file_state)) {
+      take.ends[i] = ItemEnd::skipped;
     } else {
       one.other_mark_ms = mark.since_wall_ms;
     }
   }
-  return {};
 }
 
 // The places of the items that are held, and are to start.
@@ -48,7 +51,7 @@ std::vector<std::size_t> starting_places(const ItemTake& take) {
 void refuse_items_of_others(const Batch& batch, const Context& context, ItemTake& take) {
   const std::vector<std::size_t> places = starting_places(take);
   Items items;
-  for (const std::size_t i : places) items.push_back(take.holds[i].item);
+  for (const std::size_t i : places) items.push_back(take.holds[i].index);
   RefusedItems refused = find_refused_items(batch, context, items);
   for (const std::size_t k : refused.positions) take.ends[places[k]] = ItemEnd::refused;
   take.refusal = std::move(refused.error);
@@ -58,7 +61,7 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
   const std::vector<std::size_t> places = starting_places(take);
   if (places.empty()) return {};
   std::vector<MarkerName> names;
-  for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.round});
+  for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.key});
   const StoreTurn turn(batch.store_access, context);
   KLOCK_TRY(markers, context.store->markers());
   KLOCK_TRY(found, markers->read_markers(names, turn.deadline(), {}));
@@ -67,15 +70,16 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
   std::vector<NewMarker> starts;
   for (std::size_t k = 0; k < places.size(); ++k) {
     ItemHold& one = take.holds[places[k]];
-    if (found[k] && batch.is_done_by(one.item, found[k]->note, current_file_state)) {
+    if (found[k] && batch.is_done_by(one.index, found[k]->note, current_file_state)) {
       take.ends[places[k]] = ItemEnd::skipped;
       continue;
     }
-    starts.push_back({claims.emplace_back(batch.claim_of_start(one.claim))});
+    starts.push_back({claims.emplace_back(claim_of_start(one.claim))});
     if (!found[k]) continue;
     others.push_back(std::move(names[k]));
     one.other_mark_ms = found[k]->since_wall_ms;
-    one.row->set(HoldRow::State::unmarked, found[k]->note);
+    put_text(one.row->note, found[k]->note);
+    one.row->has_old_mark = true;
   }
   if (!starts.empty()) KLOCK_CHECK(markers->add_markers(starts, turn.deadline(), {}));
   return others.empty() ? Status() : markers->clear_markers(others, turn.deadline());
@@ -89,26 +93,55 @@ void choose_fences(const Batch& batch, const Context& context, ItemTake& take) {
 }
 
 void make_variables(const Batch& batch, const Context& context, ItemHold& one) {
-  one.variables = {"KLOCK_ITEM=" + std::string(one.item)};
+  one.variables = {"KLOCK_ITEM=" + std::string(batch.texts[one.index])};
   for (const auto& [name, value] :
        variables_with_place(batch.request, context.settings, {one.claim}, Fallback::none, one.lease->fence))
     one.variables.push_back(name + "=" + value);
 }
 
-Status prepare_marks(const Batch& batch, const Context& context) {
-  const StoreTurn turn(batch.store_access, context);
-  KLOCK_TRY(markers, context.store->markers());
-  return markers->prepare_markers();
-}
-
 }  // namespace
 
-void take_items(const Batch& batch, const Context& context, PipelinedHolds& holds, ItemTake& take) {
+ItemClaims::ItemClaims(Claim of_invocation, const Batch& batch, const Context& context)
+    : batch_(batch),
+      records_command_(context.settings.record_command.value == RecordCommand::full),
+      pattern_(std::move(of_invocation)) {
+  pattern_.mode = Mode::exclusive;
+  pattern_.is_item = true;
+  // On this host, only the log could tell whether somebody else has had the lock meanwhile.
+  pattern_.reclaim &= context.store->capabilities().leases;
+  pattern_.job.reset();
+  pattern_.once = make_once(batch.key, false, context.settings);
+  pattern_.once->replaces = batch.request.changed;
+  pattern_.who.message.clear();  // it is about the call, and would be stored with every mark
+}
+
+Claim ItemClaims::claim_of(ItemIndex item, Token token) const {
+  Claim claim = pattern_;
+  claim.lock = batch_.lock_of(item);
+  claim.token = std::move(token);
+  const std::vector<std::string> argv = batch_.shown_command_of(item);
+  // A word that cannot be run may be a secret.
+  const bool is_item = !batch_.request.shell_command && argv[0] != batch_.request.command[0];
+  if (is_item && std::holds_alternative<std::string>(find_program(argv[0])))
+    claim.who.program = base_name(argv[0]);
+  if (records_command_) claim.who.command = command_line(argv);
+  return claim;
+}
+
+std::vector<std::pair<HoldId, Claim>> wanted_claims(const Batch& batch, const ItemTake& take) {
+  std::vector<std::pair<HoldId, Claim>> claims;
+  for (const ItemHold& one : take.holds)
+    if (take.status && needs_lock(batch, one.index)) claims.emplace_back(one.id, one.claim);
+  return claims;
+}
+
+void complete_take(const Batch& batch, const Context& context, TakenLocks locks, ItemTake& take) {
   take.ends.resize(take.holds.size());
-  if (take.status && take.is_first) take.status = prepare_marks(batch, context);
-  if (take.status) take.status = take_locks(batch, holds, take);
+  if (!locks) take.status = Unexpected(locks.error());
+  if (take.status) read_attempts(batch, *locks, take);
   if (take.status) refuse_items_of_others(batch, context, take);
   if (take.status && batch.request.changed) take.status = remove_other_versions(batch, context, take);
+  if (!take.status) std::ranges::fill(take.ends, ItemEnd::untried);
   if (!take.status || batch.request.max_args > 1) return;
   choose_fences(batch, context, take);
   for (const std::size_t i : starting_places(take)) make_variables(batch, context, take.holds[i]);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Takes the locks of some items of `klock each`, and makes the checks that need those locks.
+// The claims for some items of `klock each`, and the checks that need their locks.
 #pragma once
 
 #include "app/each/batch.hpp"
@@ -8,8 +8,21 @@
 
 namespace klock {
 
+// What the claims of an invocation's items have in common.
+class ItemClaims {
+ public:
+  ItemClaims(Claim of_invocation, const Batch& batch, const Context& context);
+
+  Claim claim_of(ItemIndex item, Token token) const;
+
+ private:
+  const Batch& batch_;
+  const bool records_command_;
+  Claim pattern_;
+};
+
 struct ItemHold {
-  std::string_view item;
+  ItemIndex index = 0;
   HoldId id = 0;
   HoldRow* row = nullptr;
   Claim claim = {};
@@ -21,17 +34,19 @@ struct ItemHold {
 
 struct ItemTake {
   std::vector<ItemHold> holds;
-  bool is_first = false;  // no take of the call has succeeded yet
   // One for each: why it is not to start. An item with neither this nor a lease has to fail or be left when
   // its turn comes. With --changed it is no regular file, and otherwise another file of its name is done.
   std::vector<std::optional<ItemEnd>> ends = {};
   std::optional<Error> refusal = {};  // about one of the items that are `refused`
-  Status status = {};                 // after an error, any of the locks may be held
+  Status status = {};                 // after an error all items are `untried`, and any lock may be held
 };
 
-// For any thread. Blocks for a few requests, and for as long as the files of marked items take. With
-// --changed, removes the marks of other versions, which would otherwise count again if such a version came
-// back after this one has failed; HoldRow::State::unmarked tells of that.
-void take_items(const Batch& batch, const Context& context, PipelinedHolds& holds, ItemTake& take);
+// For PipelinedHolds::take().
+std::vector<std::pair<HoldId, Claim>> wanted_claims(const Batch& batch, const ItemTake& take);
+
+// Fills in `take` from the answer to that. For any thread. Blocks for a few requests, and for as long as the
+// files of marked items take. With --changed, removes the marks of other versions, which would otherwise
+// count again if such a version came back after this one has failed; HoldRow::has_old_mark tells of that.
+void complete_take(const Batch& batch, const Context& context, TakenLocks locks, ItemTake& take);
 
 }  // namespace klock

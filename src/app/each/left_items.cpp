@@ -7,9 +7,8 @@
 
 namespace klock {
 
-void LeftItems::note_end(std::string_view item, ItemEnd end) {
-  if ((end == ItemEnd::changed || end == ItemEnd::missing) &&
-      (!first_changed || is_earlier_item(item, first_changed->first)))
+void LeftItems::note_end(ItemIndex item, ItemEnd end) {
+  if ((end == ItemEnd::changed || end == ItemEnd::missing) && (!first_changed || item < first_changed->first))
     first_changed = {item, end};
   if (end == ItemEnd::rewritten) rewritten.push_back(item);
 }
@@ -27,13 +26,13 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
   std::vector<std::string> causes;
   std::string hint = "--dry-run shows which";
   if (!rewritten.empty()) {
-    causes.push_back(quoted_item(rewritten.front()) + " has changed during its command" +
+    causes.push_back(batch.quoted(rewritten.front()) + " has changed during its command" +
                      like(rewritten.size()));
     hint = "such a file gets no mark, so the next invocation runs its command again";
   }
   if (first_changed) {
     const auto& [item, end] = *first_changed;
-    causes.push_back(quoted_item(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
+    causes.push_back(batch.quoted(item) + (end == ItemEnd::missing ? " is missing" : " has changed"));
     hint = "list the files anew, and start klock each again";
   }
   if (drained_by) {

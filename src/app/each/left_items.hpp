@@ -7,11 +7,11 @@
 namespace klock {
 
 struct LeftItems {
-  void note_end(std::string_view item, ItemEnd end);
+  void note_end(ItemIndex item, ItemEnd end);
   void add_refused(Error error, std::size_t count);
   void tell(const Batch& batch, const Context& context, std::size_t left, bool has_most_failures) const;
 
-  std::optional<std::pair<std::string_view, ItemEnd>> first_changed;  // or missing
+  std::optional<std::pair<ItemIndex, ItemEnd>> first_changed;  // or missing
   Items rewritten;
   std::optional<Error> refusal;  // of the first item that is marked in another state directory
   std::size_t refused = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/each/whole_list.hpp"
 
-#include "app/each/item_marks.hpp"
+#include "app/each/earlier_marks.hpp"
 #include "output/dry_run_report.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
@@ -18,17 +18,14 @@ constexpr std::size_t k_bytes_per_write = std::size_t{64} << 10;
 Status in_requests(const Batch& batch, const Context& context,
                    const std::function<Status(const Items&)>& request) {
   const KeptConnection connection(*context.store);
-  for (auto rest = std::span(batch.items); !rest.empty();) {
-    const auto some = rest.first(std::min(rest.size(), k_items_per_request));
-    KLOCK_CHECK(request({some.begin(), some.end()}));
-    rest = rest.subspan(some.size());
-  }
+  for (ItemIndex first = 0; first < batch.texts.size(); first += k_items_per_request)
+    KLOCK_CHECK(request(items_of_request(first, batch.texts.size())));
   return {};
 }
 
 // Only the items without a mark need an inspection.
 Status append_states(const Batch& batch, const Context& context, const Items& items,
-                     std::vector<ItemState>& states, std::optional<Error>& refusal) {
+                     std::vector<StoredState>& states, std::optional<Error>& refusal) {
   KLOCK_TRY(marks, read_all_marks(batch, context, items, {}));
   if (!refusal) refusal = find_refused_items(batch, context, items, marks).error;
   Items open;
@@ -36,7 +33,7 @@ Status append_states(const Batch& batch, const Context& context, const Items& it
     if (!marks[i].is_done) open.push_back(items[i]);
   KLOCK_TRY(inspection, open.empty() ? Inspection() : inspect_items(batch, context, open, {}));
   auto next = inspection.states.begin();
-  for (const ItemMark& mark : marks) states.push_back(mark.is_done ? ItemState::done : *next++);
+  for (const ItemMark& mark : marks) states.push_back(mark.is_done ? StoredState::done : *next++);
   return {};
 }
 
@@ -53,25 +50,26 @@ std::string pasteable_word(const std::string& word) {
 }
 
 // "" if the line has no command.
-std::string pasteable_command(const Batch& batch, std::string_view item) {
+std::string pasteable_command(const Batch& batch, ItemIndex item) {
   const EachRequest& request = batch.request;
   if (request.command.empty() && !request.shell_command) return {};
   auto argv = batch.command_of({item});
   if (!argv) return "# " + argv.error().what;
   std::ranges::transform(*argv, argv->begin(), pasteable_word);
-  return (batch.line.names_variable() ? "KLOCK_ITEM=" + pasteable_word(std::string(item)) + ' ' : "") +
+  return (batch.line.names_variable() ? "KLOCK_ITEM=" + pasteable_word(std::string(batch.texts[item])) + ' '
+                                      : "") +
          join(*argv, " ");
 }
 
-std::string line_of_item(const Batch& batch, const Context& context, std::string_view item, ItemState state) {
-  const bool is_pending = state != ItemState::done && state != ItemState::running;
-  const char* const word = is_pending ? "pending" : state == ItemState::done ? "done" : "running";
+std::string line_of_item(const Batch& batch, const Context& context, ItemIndex item, StoredState state) {
+  const bool is_pending = state != StoredState::done && state != StoredState::running;
+  const char* const word = is_pending ? "pending" : state == StoredState::done ? "done" : "running";
   const std::string command = is_pending && context.say.verbose() ? pasteable_command(batch, item) : "";
   if (!batch.request.json)
-    return word + ('\t' + terminal_safe(item)) + (command.empty() ? "" : '\t' + command) + '\n';
-  ItemFacts facts{item, batch.names.lock_of(item).name, word, command};
+    return word + ('\t' + terminal_safe(batch.texts[item])) + (command.empty() ? "" : '\t' + command) + '\n';
+  ItemFacts facts{batch.texts[item], batch.lock_of(item).name, word, command};
   if (const FileState* const file = batch.file_of(item)) {
-    facts.once = batch.round;
+    facts.once = batch.key;
     facts.version = file->is_regular ? file->version() : "";
   }
   return item_json(facts);
@@ -80,7 +78,7 @@ std::string line_of_item(const Batch& batch, const Context& context, std::string
 }  // namespace
 
 Status print_item_states(const Batch& batch, const Context& context) {
-  std::vector<ItemState> states;
+  std::vector<StoredState> states;
   std::optional<Error> refusal;
   KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) {
     return append_states(batch, context, some, states, refusal);
@@ -92,7 +90,7 @@ Status print_item_states(const Batch& batch, const Context& context) {
   std::string text = is_json ? "[" : "";
   for (std::size_t i = 0; i < states.size(); ++i) {
     if (is_json) text += i == 0 ? "\n  " : ",\n  ";
-    text += line_of_item(batch, context, batch.items[i], states[i]);
+    text += line_of_item(batch, context, i, states[i]);
     if (text.size() >= k_bytes_per_write) KLOCK_CHECK(write_stdout(std::exchange(text, {})));
   }
   if (is_json) text += states.empty() ? "]\n" : "\n]\n";
@@ -106,7 +104,7 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
     cleared += count;
     return {};
   }));
-  const std::size_t items = batch.items.size();
+  const std::size_t items = batch.texts.size();
   KLOCK_CHECK(write_stdout(batch.request.json
                                ? cleared_json(cleared, items)
                                : "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +

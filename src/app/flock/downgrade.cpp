@@ -52,7 +52,7 @@ class Downgrade final : public Acquisition {
       KLOCK_TRY(token, random_hex128());
       Claim temporary = claim_;
       temporary.token = Token{std::move(token)};
-      temporary.shares_connection = false;
+      temporary.connection = ConnectionUse::own;
       temporary.ancestors.insert(temporary.ancestors.end(), exclusive_.begin(), exclusive_.end());
       exclusive_.push_back(temporary.token);
       inner_ = store_.acquire(std::move(temporary));

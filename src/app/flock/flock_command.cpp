@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_command.hpp"
 
+#include "app/holds/blocking_endings.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/run/run.hpp"
 #include "util/files/descriptors.hpp"
@@ -16,7 +17,7 @@ namespace {
 // it.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started, Instant deadline) {
   if (started) invocation.stop_left_behind(BootClock::now());
-  run.guard_renewal.reset();
+  run.in_guard.renewed.reset();
   if (started && run.fallback.is_locked() &&
       invocation.hand_over_in_guard(run.context(), run.plan.claims.front(), deadline))
     return;
@@ -34,14 +35,15 @@ bool hand_over(Run& run, FlockInvocation& invocation, Work& work) {
 }
 
 // Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.
-void release_in_background(HeldLock& lock, const CommandOutcome& end) {
+void release_in_background(HeldLock& lock, const CommandOutcome& end, const Settings& settings) {
   lock.thread->join();
   lock.hold->prepare_fork();
   if (fork() != 0) return;
   const Fd terminate = above_stdio(open_terminate());
   become_keeper(terminate.get());
-  const HoldEnd how{EventKind::released, describe_end(end), lock.succeeded};
-  static_cast<void>(lock.hold->release(how, lock.lease.deadline, Interrupt{terminate.get()}));
+  BlockingEndings endings({.signals = Interrupt{terminate.get()}}, Patience::of(settings));
+  endings.add(lock.hold.get(), lock.claim, lock.lease, {plan_end(end, false, settings).end});
+  endings.finish();
   _exit(0);
 }
 
@@ -49,15 +51,12 @@ void release_in_background(HeldLock& lock, const CommandOutcome& end) {
 // --store-timeout, and not for the rest of the lease.
 void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
   HeldLock& lock = run.locks->first();
-  const Instant lease_end = lock.lease.deadline;
-  const Instant limit = run.context().deadline();
-  if (lease_end == k_never || lease_end <= limit || lock.lost) return release_locks(run, work);
-  lock.lease.deadline = limit;
-  release_locks(run, work);
-  lock.lease.deadline = lease_end;
+  const bool is_cut_short = lock.lease.deadline != k_never && lock.lease.deadline > run.context().deadline();
+  release_locks(run, work, run.settings.store_timeout.value);
+  if (!is_cut_short || lock.lost) return;
   if (!run.fallback.is_locked() || run.outcome.is_free() || lock.lease.joined || work.is_signalled) return;
   invocation.close_file();
-  release_in_background(lock, work.end);
+  release_in_background(lock, work.end, run.settings);
 }
 
 Status flock_steps(Run& run, FlockInvocation& invocation) {

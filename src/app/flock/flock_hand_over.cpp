@@ -164,9 +164,7 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   if (!context.store->capabilities().leases || !follow_lock()) return false;
   if (!file_.is_inherited() && !file_.reopen_and_check_for_copies()) return false;
   left_behind_ = all_descendants(getpid());
-  Claim kept = claim;
-  kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
-  HeldLock lock{claim.lock.name, context.store->attach(kept)};
+  HeldLock lock{claim.lock.name, context.store->attach(for_attached_hold(claim))};
   const Instant now = BootClock::now();
   const auto renewal = lock.hold->renew(std::min(context.deadline(), now + (deadline - now) / 2), {});
   const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;

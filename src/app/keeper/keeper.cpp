@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper.hpp"
 
+#include "app/holds/blocking_endings.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/keeper/stop_notice.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/locking/release_rounds.hpp"
-#include "app/locking/repeated_release.hpp"
 #include "app/nesting/deferred_release.hpp"
-#include "app/stop/stop_wait.hpp"
+#include "app/stop/process_names.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "proc/process_kind.hpp"
@@ -34,7 +33,6 @@ namespace {
 
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_time_for_late_messages = std::chrono::seconds(2);
-constexpr Duration k_release_time = std::chrono::seconds(10);
 constexpr char k_may_have_overlapped[] = "another holder may have run at the same time";
 
 // A stop needs one for its messages, one for its turn to search, and two for reading /proc.
@@ -53,13 +51,10 @@ class Keeper {
         settings_(options.context.settings),
         work_(work),
         deadline_(options.lease.deadline),
-        renewer_(
-            options.hold, options.lease, settings_.ttl.value,
-            [this](Instant deadline) {
-              deadline_.store(deadline);
-              guard_.extend(deadline);
-            },
-            Renewer::WhenAsked::go_on) {
+        renewer_(options.hold, options.lease, settings_.ttl.value, [this](Instant deadline) {
+          deadline_.store(deadline);
+          guard_.extend(deadline);
+        }) {
     renewer_.set_stop_margin(margins_.stop);
   }
 
@@ -222,7 +217,7 @@ class Keeper {
          stop == k_never ? "trying again" : describe_countdown("the work is stopped", stop));
   }
   void on(const Recovered&) {
-    if (!is_dismissed()) tell("the lease is renewed again", {});
+    if (!is_dismissed()) tell(k_recovered_text, {});
   }
   void on(const Reclaimed&) {
     if (is_dismissed()) return on_klock_release();
@@ -321,41 +316,32 @@ class Keeper {
     stderr_.write(work_.listeners(), write, !why_.empty(), timer_.get(), BootClock::now() + time);
   }
 
-  void release(const std::string& why, Instant limit) {
-    const HoldEnd how{EventKind::released, why, options_.succeeded};
-    const EndedHold hold{options_.claim, options_.lease, BootClock::now()};
-    Result<ReleaseResult> released;
-    int tries = 0;
+  void release(EndPlan plan) {
     if (!terminate_) terminate_ = open_terminate();
-    const ReleaseCutoff cutoff{Interrupt{terminate_.get()}, options_.context.deadline()};
-    if (is_signalled_) limit = std::min(limit, cutoff.time);
-    release_in_rounds(1, limit, [&](std::size_t, Instant until) {
-      ++tries;
-      released = cutoff.release(options_.hold, how, std::min(until, limit));
-      if (!released && !stop_) stderr_.keep_pipe_of(0);  // further rounds may take many seconds
-      return !needs_another_round(released, until, limit);
-    });
-    if (!released) return;
-    verify_release(*options_.context.store, hold, how, tries > 1, *released);
-    if (released->reclaimed) on(Reclaimed{});
-    const bool was_gone = released->status == Released::gone || released->status == Released::not_mine;
+    const auto on_unanswered = [this] {
+      if (!stop_) stderr_.keep_pipe_of(0);  // further tries may take many seconds
+    };
+    BlockingEndings endings({options_.context.store.get(), Interrupt{terminate_.get()}, {}, on_unanswered},
+                            Patience::in_background(settings_));
+    HoldEnding& ending = endings.add(&options_.hold, options_.claim, options_.lease, std::move(plan));
+    ending.on_renewed(deadline_.load());
+    if (is_signalled_) endings.on_signal();
+    endings.finish();
+    const HoldOutcome& outcome = ending.outcome();
+    if (outcome.reclaimed) on(Reclaimed{});
     // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
-    if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
+    if (outcome.was_lost && !outcome.stop && !stop_ && options_.context.store->capabilities().leases)
       tell("the lock turned out to be lost before its release", k_may_have_overlapped);
   }
 
-  // Returns the text to add to the reason in the log.
+  // Returns the text for the log; "" if nothing is known to survive.
   std::string warn_of_survivors() {
     const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_);
     if (warning) tell(warning->what, warning->hint);
-    if (!warning && !told_.contains(Notice::opaque)) return {};
-    const std::string what = warning ? warning->what : describe_opaque_step();
-    if (request_ && !lost_)
-      log_incomplete_stop(*options_.context.store, options_.claim, options_.lease, *request_, what);
-    return "; " + what;
+    return warning ? warning->what : told_.contains(Notice::opaque) ? describe_opaque_step() : "";
   }
 
-  [[noreturn]] void release_and_exit(std::string why) {
+  [[noreturn]] void release_and_exit(const std::string& why) {
     notice_.withdraw();
     if (const auto killed = warn_of_kill(stop_ ? stop_->outlasted() : 0))
       tell(killed->what, killed->hint + ", or for acquire with kill-after in klock.toml");
@@ -369,20 +355,16 @@ class Keeper {
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
     const bool warns_first = request_ || (stop_ && !is_release_awaited_ && !lost_ && !expired_);
-    if (warns_first) why += warn_of_survivors();
+    EndPlan plan{.end = {EventKind::released, why, options_.succeeded},
+                 .hold = lost_ || expired_ || is_blind_ ? EndPlan::Hold::lost : EndPlan::Hold::held,
+                 .has_worked = true};
+    if (warns_first) plan.add_survivors(warn_of_survivors(), lost_ ? std::nullopt : request_);
     guard_.dismiss();
     renewer_.stop();
-    const Instant now = BootClock::now();
-    const Instant limit = std::min(deadline_.load(), now + k_release_time);
     // A keeper that was frozen may find the end of the work before it finds the end of its lease.
-    if (now >= limit && !lost_ && !expired_ && !is_dismissed())
+    if (BootClock::now() >= deadline_.load() && !lost_ && !expired_ && !is_dismissed())
       tell("the lease ended before its release", k_may_have_overlapped);
-    if (lost_ || expired_ || is_blind_)
-      options_.hold.release_as_lost(why);
-    else if (now >= limit)
-      options_.hold.release_as_lost("the lease ended by itself before the release");
-    else
-      release(why, limit);
+    release(std::move(plan));
     hold_label_.reset();  // `klock release` waits for this
     work_.close();
     if (!stop_) stderr_.keep_pipe_of(0);

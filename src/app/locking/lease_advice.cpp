@@ -3,6 +3,11 @@
 
 #include "config/values/duration.hpp"
 #include "lease/lease_times.hpp"
+#include "output/human_time.hpp"
+#include "util/signal_set.hpp"
+
+#include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -14,6 +19,27 @@ namespace {
 constexpr Duration k_usual_outage = std::chrono::seconds(90);
 
 }  // namespace
+
+Warning warn_of_ignored_loss(const std::string& why) {
+  return {"the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {}};
+}
+
+Warning warn_of_trouble(const Trouble& trouble, const std::string& countdown) {
+  if (trouble.deadline == k_never) return {trouble.error.what, "trying again"};
+  return {"the lease can't be renewed just now: " + trouble.error.what, countdown};
+}
+
+void tell_of_suspension(const Context& context, const std::string& name, Instant until) {
+  const Instant now = BootClock::now();
+  if (until == k_never || until <= now) return;
+  // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
+  if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
+  const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
+  context.tell(
+      name, "suspended, so the lease of " + format_duration(context.settings.ttl.value) + " is not renewed",
+      "continue within " + human_duration(std::chrono::floor<Milliseconds>(until - now)) + " (fg), or " +
+          (context.settings.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
+}
 
 std::string describe_countdown(const std::string& what, Instant when) {
   const Duration left = std::chrono::floor<std::chrono::milliseconds>(when - BootClock::now());

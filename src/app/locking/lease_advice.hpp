@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
-// The texts about a lease in trouble that `run` and the keeper share.
+// The texts about a lease in trouble that a run, a batch and the keeper share.
 #pragma once
 
-#include "config/settings.hpp"
+#include "app/context.hpp"
+#include "app/warning.hpp"
+#include "lease/renewer.hpp"
 
 #include <string>
 
@@ -11,6 +13,16 @@ namespace klock {
 inline constexpr char k_reclaimed_text[] =
     "its record was missing from the store and has been restored; klock has found no trace of an exclusive "
     "hold meanwhile";
+
+// Warns that a lease is not renewed while klock is suspended, unless stderr is full. `until` is when the work
+// is stopped, or else the lock is lost.
+void tell_of_suspension(const Context& context, const std::string& name, Instant until);
+
+// For --on-lost warn. `why` is the description of the loss.
+Warning warn_of_ignored_loss(const std::string& why);
+// `countdown` says what happens if the lease is not renewed.
+Warning warn_of_trouble(const Trouble& trouble, const std::string& countdown);
+inline constexpr char k_recovered_text[] = "the lease is renewed again";
 
 // Returns a hint such as "trying again; if that fails, WHAT in 4.9s". `when` is the time at which `what` will
 // happen.

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/locking/lock_set.hpp"
 
-#include "app/locking/release_rounds.hpp"
-#include "lease/renewer.hpp"
+#include "app/holds/blocking_endings.hpp"
 #include "output/message.hpp"
-#include "util/interrupt_set.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -22,94 +20,19 @@ std::optional<StopRequest> stop_request_of(const RenewalEvent& event) {
   return std::nullopt;
 }
 
-// Renews the locks that are held already while we wait for another one. Its threads start only with keep(),
-// which is normally called when we have to wait, so an uncontended run does not pay for them.
-class InterimRenewal {
- public:
-  InterimRenewal(std::vector<HeldLock>& locks, Duration ttl, Interrupt signals)
-      : locks_(locks), ttl_(ttl), signals_(signals) {}
-
-  Status open() { return interrupts_.add(signals_.fd); }
-
-  // The interrupt is raised by a signal, and when a lock that we renew is lost or gets a stop request.
-  // Temporary errors do not raise it, as we would lose our place in the queue.
-  Interrupt interrupt() const { return interrupts_.interrupt(); }
-  bool signalled() const { return is_raised(signals_); }
-
-  // Starts renewing the first `count` locks, unless that is done already. After a failure the next call tries
-  // again.
-  void keep(std::size_t count) {
-    while (renewers_.size() < count) {
-      HeldLock& lock = locks_[renewers_.size()];
-      auto renewer = std::make_unique<Renewer>(*lock.hold, lock.lease, ttl_, [](Instant) {});
-      renewer->report_ends_only();
-      if (!renewer->start() || !interrupts_.add(renewer->event_fd())) return;
-      renewers_.push_back(std::move(renewer));
-    }
-  }
-
-  // Whether one of the renewed locks has been lost, or has got a stop request.
-  bool has_ended() {
-    for (std::size_t i = 0; i < renewers_.size(); ++i)
-      for (const RenewalEvent& event : renewers_[i]->take_events()) {
-        if (auto stop_request = stop_request_of(event); stop_request && !stop_request_) {
-          stop_request_ = std::move(stop_request);
-          stopped_index_ = i;
-        }
-        ended_ |= stop_request_ || std::holds_alternative<Lost>(event);
-      }
-    return ended_;
-  }
-  // The first stop request that has arrived, and the name of the lock that it is for.
-  const std::optional<StopRequest>& stop_request() const { return stop_request_; }
-  const std::string& stopped_name() const { return locks_[stopped_index_].name; }
-
-  void stop() {
-    for (std::size_t i = 0; i < renewers_.size(); ++i) {
-      renewers_[i]->stop();
-      locks_[i].lease.deadline = renewers_[i]->deadline();
-    }
-  }
-
-  // Call it after stop(). The lock that we waited for may have become free because the store has lost its
-  // data, and with it our other locks.
-  bool has_lost_unnoticed() const {
-    const Instant limit = BootClock::now() + std::min(k_start_over_time, ttl_ / 10);
-    for (std::size_t i = 0; i < renewers_.size() && locks_[i].lease.deadline != k_never; ++i) {
-      const auto state = locks_[i].hold->confirm(limit, signals_);
-      if (!state) return false;
-      if (const auto* gone = std::get_if<Gone>(&*state)) return !gone->removed;
-      if (const auto* other = std::get_if<NotMine>(&*state)) return !other->removed;
-    }
-    return false;
-  }
-
- private:
-  std::vector<HeldLock>& locks_;
-  const Duration ttl_;
-  const Interrupt signals_;
-  InterruptSet interrupts_;
-  std::vector<std::unique_ptr<Renewer>> renewers_;
-  bool ended_ = false;
-  std::optional<StopRequest> stop_request_;
-  std::size_t stopped_index_ = 0;
-};
-
 }  // namespace
 
 LockSet::LockSet(LockStore& store, std::vector<Claim> claims)
     : LockSet([&store](const Claim& claim) { return store.acquire(claim); }, std::move(claims)) {}
 
-LockSet::LockSet(Acquirer acquirer, std::vector<Claim> claims)
-    : acquirer_(std::move(acquirer)), claims_(std::move(claims)) {
-  const std::string first = claims_.front().lock.key;
-  std::sort(claims_.begin(), claims_.end(),
-            [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
-  for (Claim& claim : claims_) {
+LockSet::LockSet(Acquirer acquirer, std::vector<Claim> claims) : acquirer_(std::move(acquirer)) {
+  const std::string first = claims.front().lock.key;
+  std::ranges::sort(claims, {}, [](const Claim& claim) { return std::string_view(claim.lock.key); });
+  for (Claim& claim : claims) {
     claim.earlier_locks = locks_.size();
     if (claim.lock.key == first) first_ = locks_.size();
-    locks_.push_back({claim.lock.as_typed()});
     acquisitions_.push_back(acquirer_(claim));
+    locks_.push_back({.name = claim.lock.as_typed(), .claim = std::move(claim)});
   }
   last_name_ = locks_.front().name;
 }
@@ -144,55 +67,74 @@ Result<AcquireResult> LockSet::take(std::size_t index, const WaitPolicy& policy,
   return result;
 }
 
-// Tries once to take all locks. Sets `again` if the caller must start over, because a lock that we had was
-// lost while we asked for another. If `again` is set on entry, each lock is renewed as soon as we have it: a
-// store may be so slow that the lock is lost before we hear that we must wait for the next.
-Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt interrupt,
-                                        const Observer& observer, bool& again) {
-  InterimRenewal renewal(locks_, claims_.front().ttl, interrupt);
-  KLOCK_CHECK(renewal.open());
-  Result<AcquireResult> got = Interrupted{};
-  std::size_t count = 0;
-  const bool keep_at_once = std::exchange(again, false);
-  const Instant keep_from = BootClock::now() + renewal_interval(claims_.front().ttl) / 2;
-  while (count < locks_.size()) {
-    // Many locks in a distant store take a good part of the first lease, even if all are free.
-    if (keep_at_once || BootClock::now() >= keep_from) renewal.keep(count);
-    HeldLock& next = locks_[count];
-    last_name_ = next.name;
-    got = take(count, policy, renewal.interrupt(), [&](const Busy& busy) {
-      renewal.keep(count);
-      return observer(next.name, busy);
-    });
-    if (got && std::holds_alternative<Lease>(*got)) {
-      ++count;
-    } else if (!got || !std::holds_alternative<Interrupted>(*got) || renewal.signalled() ||
-               renewal.has_ended()) {
-      break;
-    }
-  }
-  renewal.stop();
-  const bool ended =
-      renewal.has_ended() ||
-      (count == locks_.size() && (renewal.has_lost_unnoticed() || BootClock::now() >= deadline()));
-  if (count == locks_.size()) {
-    if (!ended) return lease();
-    got = Interrupted{};
-  }
-  start_over(count);
-  if (ended && renewal.stop_request() && !renewal.signalled()) {
-    last_name_ = renewal.stopped_name();
-    return failure(ErrorKind::forced,
-                   describe_release(*renewal.stop_request()) + "; the command was not started");
-  }
-  again = ended && !renewal.signalled() && got && std::holds_alternative<Interrupted>(*got);
-  return got;
+// Renews the locks that we have, and lets their events end the wait for the next. `watched` counts those
+// that do so already.
+void LockSet::renew_while_waiting(InterruptSet& interrupts, std::size_t& watched) {
+  start_renewing();
+  const std::vector<int> fds = event_fds();
+  while (watched < fds.size() && interrupts.add(fds[watched])) ++watched;
 }
 
-Instant LockSet::deadline() const {
-  Instant earliest = k_never;
-  for (const HeldLock& lock : locks_) earliest = std::min(earliest, lock.lease.deadline);
-  return earliest;
+// The lock that we waited for may have become free because the store has lost its data, and with it the first
+// `count` locks.
+bool LockSet::has_lost_unnoticed(std::size_t count, Interrupt interrupt) const {
+  const Instant limit = BootClock::now() + std::min(k_start_over_time, locks_.front().claim.ttl / 10);
+  for (std::size_t i = 0; i < count && locks_[i].lease.deadline != k_never; ++i) {
+    const auto state = locks_[i].hold->confirm(limit, interrupt);
+    if (!state) return false;
+    if (const auto loss = loss_in(*state)) return !loss->removed;
+  }
+  return false;
+}
+
+// Tries once to take all locks. Sets `again` if the caller must start over, because a lock that we had was
+// lost while we asked for another. The renewals normally start only when we have to wait, so that an
+// uncontended run does not pay for them. If `again` is set on entry, each lock is renewed as soon as we have
+// it: a store may be so slow that the lock is lost before we hear that we must wait for the next.
+Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt interrupt,
+                                        const Observer& observer, bool& again) {
+  InterruptSet interrupts;
+  KLOCK_CHECK(interrupts.add(interrupt.fd));
+  plan_renewals({.reports_ends_only = true});  // any other event would cost us our place in the queue
+  std::vector<Event> ends;
+  const auto has_ended = [&] {
+    for (Event& event : take_events()) ends.push_back(std::move(event));
+    return !ends.empty();
+  };
+  Result<AcquireResult> got = Interrupted{};
+  std::size_t count = 0, watched = 0;
+  // Many locks in a distant store take a good part of the first lease, even if all are free.
+  const Instant renew_from = std::exchange(again, false)
+                                 ? Instant()
+                                 : BootClock::now() + renewal_interval(locks_.front().claim.ttl) / 2;
+  while (count < locks_.size()) {
+    if (BootClock::now() >= renew_from) renew_while_waiting(interrupts, watched);
+    last_name_ = locks_[count].name;
+    got = take(count, policy, interrupts.interrupt(), [&](const Busy& busy) {
+      renew_while_waiting(interrupts, watched);
+      return observer(last_name_, busy);
+    });
+    if (got && std::holds_alternative<Lease>(*got))
+      ++count;
+    else if (!got || !std::holds_alternative<Interrupted>(*got) || is_raised(interrupt) || has_ended())
+      break;
+  }
+  stop_renewing();
+  const bool has_all = count == locks_.size();
+  const bool ended =
+      has_ended() || (has_all && (has_lost_unnoticed(watched, interrupt) || BootClock::now() >= deadline()));
+  plan_renewals();
+  if (has_all && !ended) return lease();
+  if (has_all) got = Interrupted{};
+  start_over(count);
+  if (!ended || is_raised(interrupt)) return got;
+  for (const Event& event : ends)
+    if (const auto request = stop_request_of(event.what)) {
+      last_name_ = event.lock.name;
+      return failure(ErrorKind::forced, describe_release(*request) + "; the command was not started");
+    }
+  again = got && std::holds_alternative<Interrupted>(*got);
+  return got;
 }
 
 std::vector<int> LockSet::descriptors() const {
@@ -216,22 +158,25 @@ void LockSet::do_deferred_work() {
 }
 
 void LockSet::give_up(const std::string& why) {
-  release_first(locks_.size(), std::min(deadline(), BootClock::now() + k_give_up_time), why);
+  release_first(locks_.size(), k_give_up_time, why);
 }
 
-void LockSet::release_first(std::size_t count, Instant limit, const std::string& why) {
-  std::vector<Hold*> holds(count);
-  for (std::size_t i = 0; i < count; ++i) holds[i] = locks_[i].hold.get();
-  release_unused(holds, limit, why);
+void LockSet::release_first(std::size_t count, Duration time, const std::string& why) {
+  BlockingEndings endings({}, {.release = time});
+  while (count > 0) {
+    const HeldLock& lock = locks_[--count];
+    endings.add(lock.hold.get(), lock.claim, lock.lease, {{.reason = why}});
+  }
+  endings.finish();
 }
 
 // Releases the first `count` locks, and gives each a new Acquisition, so that it can be asked for again.
 void LockSet::start_over(std::size_t count) {
-  release_first(count, BootClock::now() + k_start_over_time,
-                "given back: " + last_name_ + " could not be had");
+  release_first(count, k_start_over_time, "given back: " + last_name_ + " could not be had");
   for (std::size_t i = 0; i < count; ++i) {
     locks_[i].hold.reset();
-    acquisitions_[i] = acquirer_(claims_[i]);
+    locks_[i].lost = false;
+    acquisitions_[i] = acquirer_(locks_[i].claim);
   }
 }
 

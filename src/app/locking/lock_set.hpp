@@ -2,9 +2,9 @@
 // Acquires the locks of one run (NAME and those of --also) as a unit: the run gets all of them or none.
 #pragma once
 
-#include "lease/lock_store.hpp"
+#include "app/holds/held_locks.hpp"
 #include "lease/wait_loop.hpp"
-#include "util/threads/parked_thread.hpp"
+#include "util/interrupt_set.hpp"
 
 #include <cstddef>
 #include <functional>
@@ -14,17 +14,8 @@
 
 namespace klock {
 
-struct HeldLock {
-  std::string name;
-  std::unique_ptr<Hold> hold = {};
-  Lease lease = {};        // lease.deadline is the last one that the store has confirmed
-  bool lost = false;       // the hold counts as lost, and is ended with Hold::release_as_lost()
-  bool succeeded = false;  // the command succeeded; passed to a keeper that takes the hold over
-  std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // runs the renewals
-};
-
 // The locks are taken in the order of their keys, which prevents deadlock between runs.
-class LockSet {
+class LockSet : public HeldLocks {
  public:
   // Called while we wait for the lock `name`. Returns when to call it again, like a WaitObserver.
   using Observer = std::function<Instant(const std::string& name, const Busy& busy)>;
@@ -55,12 +46,10 @@ class LockSet {
   // wait.
   const std::string& last_name() const { return last_name_; }
 
-  // The locks, in the order in which they were taken. Valid once acquire() has returned a Lease.
-  std::vector<HeldLock>& held() { return locks_; }
+  // Once acquire() has returned a Lease, held() has the locks in the order in which they were taken.
   HeldLock& first() { return locks_[first_]; }  // the lock NAME, whatever its place in held()
   bool is_first(const HeldLock& lock) const { return &lock == &locks_[first_]; }
   const Lease& lease() const { return locks_[first_].lease; }
-  Instant deadline() const;                        // the earliest deadline of all leases
   void add_descriptor(int fd) { other_fd_ = fd; }  // descriptors() also returns this `fd`
 
   // The next three functions call the Hold function of the same name for each lock.
@@ -73,13 +62,13 @@ class LockSet {
                                  bool& again);
   Result<AcquireResult> take(std::size_t index, const WaitPolicy& policy, Interrupt interrupt,
                              const WaitObserver& observer);
-  void release_first(std::size_t count, Instant limit, const std::string& why);
+  void renew_while_waiting(InterruptSet& interrupts, std::size_t& watched);
+  bool has_lost_unnoticed(std::size_t count, Interrupt interrupt) const;
+  void release_first(std::size_t count, Duration time, const std::string& why);
   void start_over(std::size_t count);
 
   const Acquirer acquirer_;
-  std::vector<Claim> claims_;                               // sorted by key
-  std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // parallel to claims_
-  std::vector<HeldLock> locks_;                             // parallel to claims_
+  std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // one for each lock
   std::size_t first_ = 0;                                   // the index of NAME
   std::string last_name_;
   int other_fd_ = -1;

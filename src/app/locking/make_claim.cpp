@@ -48,7 +48,7 @@ Result<Claim> make_claim(const LockRequest& request, const Context& context) {
   if (request.items.empty()) claim.max_waiters = settings.max_waiters.value;
   claim.wait_replicas = replicas;
   claim.group = std::move(group);
-  claim.shares_connection = true;
+  claim.connection = ConnectionUse::shared_until_held;
   return claim;
 }
 

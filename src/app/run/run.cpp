@@ -1,33 +1,13 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run.hpp"
 
-#include "app/locking/release_rounds.hpp"
 #include "app/run/start_hint.hpp"
-#include "app/run/survivors.hpp"
-#include "holder/hold_label.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "jobs/host_store.hpp"
-#include "proc/procfs.hpp"
 #include "util/text/join.hpp"
 
 namespace klock {
 namespace {
-
-constexpr Duration k_guard_release = std::chrono::seconds(10);
-
-// The guard was forked before the item of --one-of was known.
-const std::vector<Claim>& claims_in_guard(Run& run) {
-  if (run.plan.pool) run.plan.claims.front().lock = run.plan.pool->asked();
-  return run.plan.claims;
-}
-
-// Runs in the guard if the klock process is dead and the command cannot be stopped: keeps the leases alive.
-void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
-  run.guard_renewal.emplace();
-  for (const Claim& claim : claims_in_guard(run))
-    if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
-      run.context().tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
-  run.warn(warn_of_denied_signal(denied));
-}
 
 void warn_of_lost_record(const Run& run) {
   HostStore* const host = run.context().store->facets().host;
@@ -98,30 +78,8 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
   run.plan.output_fd = run.output.fd();
   command.original_mask = run.signals.original_mask();
   command.ignore_chld = run.signals.chld_was_ignored();
-  command.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
-  command.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
-  command.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
-  command.on_missed = [&run] {
-    if (const auto warning = warn_of_missed(run.plan, {}); run.warn(warning))
-      run.guard_reason += "; " + warning->what;
-  };
+  plan_guard(run);
   return true;
-}
-
-// The guard attaches to the holds anew, because replies on the inherited connections were meant for the klock
-// process.
-void release_in_guard(Run& run, bool started) {
-  run.guard_renewal.reset();
-  std::vector<std::unique_ptr<Hold>> attached;
-  std::vector<Hold*> holds;
-  for (const Claim& claim : claims_in_guard(run)) {
-    holds.push_back(attached.emplace_back(run.context().store->attach(claim)).get());
-    static_cast<void>(holds.back()->set_command_started(started));
-  }
-  const Fd signals = open_ending_signals();
-  release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason,
-                 {Interrupt{signals.get()}, run.context().deadline()});
-  record_in_guard(run, started);
 }
 
 void report_work(Run& run, const Work& work) {

@@ -11,8 +11,6 @@
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
-#include "app/stop/unstoppable.hpp"
-#include "lease/renewer.hpp"
 
 #include <functional>
 #include <memory>
@@ -33,13 +31,18 @@ struct Run {
   std::optional<LockSet> locks = {};
   std::uint64_t fence = 0;  // for the command; see fence_for_command()
   Fd shown_variables = {};  // lets a nested klock that has lost its environment find the hold
-  std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
-  std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   OutputFile output = {};
   std::optional<DiskFlush> flush = {};  // see prepare_mark()
   bool has_joined_start = false;        // the run has joined a hold, and records its start and its end itself
   bool has_warned_of_program = false;   // see begin_work()
   std::unique_ptr<GuardedCommand> command = {};
+  // Only the guard uses these.
+  struct InGuard {
+    std::optional<HeldLocks> renewed;         // until the release
+    std::string reason = "klock was killed";  // for the log
+    bool has_succeeded = false;               // the command of --once
+    bool is_signalled = false;
+  } in_guard = {};
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }
@@ -63,9 +66,10 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
 // change the plan before that. Errors: usage, config, system.
 Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust = {});
 
-// Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
-// arranges for this call. `started` says whether the command was started. The release takes ten seconds at
-// most, and after an ending signal no more than --store-timeout.
+// The part of plan_run() that tells the guard what to do if the klock process dies: it renews the leases for
+// a command that cannot be stopped, sets a mark that the command has earned, and calls release_in_guard().
+void plan_guard(Run& run);
+// Blocks for as long as Patience::in_background() allows. `started` says whether the command was started.
 void release_in_guard(Run& run, bool started);
 
 // What `klock flock` does differently while it waits.
@@ -87,23 +91,16 @@ struct Work {
   // An ending signal has come during the work, or a signal has ended the release.
   bool is_signalled = end.asked_to_end != 0 || end.passed_on != 0;
   bool has_result = true;  // false: the job has neither succeeded nor failed
-  bool may_mark = true;    // false: not even a success gets the marker of --once
   // The command has exited with 0, but its files have not reached the disk.
   std::optional<Error> failure = {};
-  bool is_settled = false;  // the store has confirmed the holds after the command, so no later loss counts
-  Status marked = {};       // an error: the work has earned the marker of --once, but that is not confirmed
-  std::optional<std::string> output = {};  // is stored for a failure, in place of the end of --output
-
-  bool earns_mark() const;  // with --once
+  std::optional<std::string> missing_mark = {};  // why the mark that the work has earned is not confirmed
+  std::optional<std::string> output = {};        // is stored for a failure, in place of the end of --output
 };
 
 // For --once, under the locks: checks that the marker could be written and is in no other state directory,
 // and sets Run::flush, except with --no-sync. Otherwise releases the locks, reports the failure, and returns
 // false.
 Result<bool> prepare_mark(Run& run);
-
-// If Run::flush is set and the work earns its marker, flushes the disks while it renews the leases.
-void flush_work(Run& run, Work& work);
 
 // For report_work(): a run with --once gets status 0 only if its marker is stored.
 void report_mark(Run& run, const Work& work);
@@ -117,17 +114,10 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 // (NAME=VALUE). It is for a caller that takes the place of supervise_work().
 std::vector<std::string> begin_work(Run& run);
 
-// Calls `task` while no command runs, and renews the leases for as long as `task` blocks. A loss or a
-// stop request is added to `end`. Without a thread, `task` runs without renewals.
-void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task,
-                  Renewer::WhenAsked when_asked = Renewer::WhenAsked::end);
-
-// Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
-// permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
-// during the release is added to `work`. If the marker of --once is still missing, goes on
-// with write_late_marker(). With Work::is_signalled, a release that writes no marker gets --store-timeout at
-// most.
-void release_locks(Run& run, Work& work);
+// Ends the holds, with the flush and the mark of --once, and blocks until app/holds/hold_ending.hpp has
+// finished with each. A release gets `longest` at most, and that of a lock without a lease five seconds. Adds
+// what it finds to `work`.
+void release_locks(Run& run, Work& work, Duration longest = Duration::max());
 
 // The hint for a command whose status may be due only to the pipefail that klock has set for its marker, or
 // else "".

@@ -119,7 +119,7 @@ class LockWait {
     KLOCK_TRY(result, locks.acquire(policy, interrupt_,
                                     [this](auto& name, auto& busy) { return show_progress(name, busy); }));
     if (pool_ != nullptr && std::holds_alternative<Lease>(result)) {
-      run_.plan.claims.front().lock = pool_->asked();
+      run_.plan.claims.front().lock = locks.first().claim.lock = pool_->asked();
       run_.outcome.report.name = locks.first().name = pool_->asked().as_typed();
     }
     return result;

@@ -10,22 +10,8 @@
 
 #include <sys/wait.h>
 
-#include <algorithm>
-
 namespace klock {
 namespace {
-
-constexpr Duration k_time_to_confirm_work = std::chrono::seconds(1);
-
-// nullopt: the store does not answer.
-std::optional<bool> is_undisturbed(HeldLock& lock) {
-  const Instant now = BootClock::now();
-  const auto state =
-      lock.hold->confirm(now + std::min(k_time_to_confirm_work, (lock.lease.deadline - now) / 4), {});
-  if (!state) return std::nullopt;
-  const auto* const held = std::get_if<Renewed>(&*state);
-  return held != nullptr && !held->stop;
-}
 
 std::string marking_command(const Run& run) {
   const Setting<Duration>& keep = run.settings.once_ttl;
@@ -37,11 +23,6 @@ std::string marking_command(const Run& run) {
 }
 
 }  // namespace
-
-bool Work::earns_mark() const {
-  return may_mark && !failure && !answer && end.wait_status == 0 && end.passed_on == 0 &&
-         end.stopped == StopCause::none && end.lost.empty();
-}
 
 Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
@@ -62,24 +43,6 @@ Result<bool> prepare_mark(Run& run) {
   }
   if (run.settings.sync.value) run.flush.emplace(run.request.output);
   return true;
-}
-
-void flush_work(Run& run, Work& work) {
-  if (!run.flush || !work.earns_mark()) return;
-  // The release could not tell a loss during the command from one during the flush, so we ask now.
-  bool is_disturbed = false;
-  work.is_settled = true;
-  for (HeldLock& lock : run.locks->held()) {
-    const std::optional<bool> answer = is_undisturbed(lock);
-    work.is_settled &= answer == true;
-    is_disturbed |= answer == false;
-  }
-  CommandOutcome meanwhile;
-  const auto flush = [&] {
-    run.warn(run.flush->run());
-    if (const Status flushed = run.flush->check(); !flushed) work.failure = flushed.error();
-  };
-  renew_during(run, is_disturbed ? work.end : meanwhile, flush, Renewer::WhenAsked::go_on);
 }
 
 std::string broken_pipe_hint(const std::optional<std::string>& shell_command, const CommandOutcome& end) {
@@ -103,9 +66,8 @@ void report_mark(Run& run, const Work& work) {
                        "if its work is complete, set the mark with: " + marking_command(run));
   } else if (const std::string hint = broken_pipe_hint(run.request.shell_command, work.end); !hint.empty()) {
     run.context().tell(name, "the command has exited with 141, so no mark is set", hint);
-  } else if (work.failure || !work.marked) {
-    const Error error =
-        work.failure ? *work.failure : missing_mark(work.marked.error().what, marking_command(run));
+  } else if (work.failure || work.missing_mark) {
+    const Error error = work.failure ? *work.failure : missing_mark(*work.missing_mark, marking_command(run));
     outcome.failed(error, run.context().fail(name, error));
   }
 }

@@ -11,7 +11,6 @@
 #include <sys/wait.h>
 
 #include <cerrno>
-#include <cstring>
 
 namespace klock {
 namespace {
@@ -33,25 +32,6 @@ Outcome outcome_of(ErrorKind kind) {
 }
 
 }  // namespace
-
-std::string describe_end(const CommandOutcome& end) {
-  if (end.stop_request && end.stop_request->released) return "klock release";
-  if (!end.lost.empty()) return end.lost;
-  if (end.exec_error)
-    return std::string("the command could not be started: ") + std::strerror(*end.exec_error);
-  if (end.stopped == StopCause::max_hold) return "max-hold";
-  if (end.stopped == StopCause::guard_gone) return "the guard process died";
-  const int status = end.wait_status.value_or(0);
-  if (WIFSIGNALED(status)) return "signal " + signal_name(WTERMSIG(status));
-  return "exit " + std::to_string(WEXITSTATUS(status));
-}
-
-RunResult result_of(const CommandOutcome& end) {
-  if (!end.wait_status) return RunResult::none;
-  const bool undisturbed =
-      end.stopped == StopCause::none && end.lost.empty() && (!end.stop_request || end.stop_request->released);
-  return end.wait_status == 0 && undisturbed ? RunResult::succeeded : RunResult::failed;
-}
 
 void RunOutcome::settle(Outcome outcome, int status) {
   report.outcome = outcome;

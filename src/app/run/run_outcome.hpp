@@ -2,7 +2,7 @@
 // Decides how a run has ended: its report, its exit status, and the messages that explain them.
 #pragma once
 
-#include "app/run/supervisor.hpp"
+#include "app/holds/command_outcome.hpp"
 #include "app/wait/waiting.hpp"
 #include "output/run_report.hpp"
 
@@ -19,12 +19,6 @@ enum class Answer {
 };
 
 Answer answer_of(const CommandOutcome& check);
-
-// What ended the command, for the log: "exit 3", "signal TERM", "max-hold", why the lease was lost, ...
-std::string describe_end(const CommandOutcome& end);
-
-// What the statistics count for a command that ended like this.
-RunResult result_of(const CommandOutcome& end);
 
 // The result of a run: the report, the exit status, and the signal that klock should die of (0: none). The
 // command's own status is used only if the command ran under the lock the whole time.

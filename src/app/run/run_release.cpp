@@ -1,150 +1,46 @@
 // SPDX-License-Identifier: MIT
-// The step of a run that releases its locks.
+// The step of a run that ends its holds. app/holds/hold_ending.hpp decides how.
+#include "app/holds/blocking_endings.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/locking/release_rounds.hpp"
-#include "app/locking/repeated_release.hpp"
-#include "app/marks/late_marker.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
-#include <map>
 
 namespace klock {
 namespace {
 
-constexpr char k_lease_ended_first[] = "the lease ended by itself before the release";
-
-constexpr char k_waiting_to_mark[] = "waiting for the store, to set the mark of --once";
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
-constexpr Duration k_try_after_signal = Milliseconds(300);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
-// Releases the locks of a run, after its processes have ended.
-class Release {
- public:
-  // `marks`: the work has earned a marker.
-  Release(Run& run, const Work& work, bool marks, Instant limit)
-      : context_(run.context()),
-        signals_(run.signals),
-        claims_(run.plan.claims),
-        patience_(run.settings, marks ? run.locks->deadline() : Instant(), work.is_signalled),
-        limit_(limit) {}
-
-  enum class End {
-    free,     // the lock is free for others, apart from a cooldown
-    kept,     // the run or shell whose hold we had joined keeps the lock
-    unknown,  // we knew already that the hold was lost or expired, or the release is unconfirmed
-    not_ours  // only the release revealed that the hold was lost
-  };
-
-  // Releases `lock`, and adds a stop request that it finds to `outcome`. Reports an unconfirmed release.
-  // Returns nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
-  std::optional<End> release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome, Instant until);
-
-  // Writes the marker of --once, unless the release of `lock` has done so.
-  Status write_owed_marker(const HeldLock& lock);
-
-  bool is_signalled() const { return is_signalled_; }
-  bool has_marked() const { return has_marked_; }
-
- private:
-  End unconfirmed(const HeldLock& lock, bool complete, const std::string& why);
-  End tell_of_wait(const HeldLock& lock, const std::string& why);
-  void take_signals();
-  const Claim& claim_of(const HeldLock& lock) const {
-    return *std::find_if(claims_.begin(), claims_.end() - 1,
-                         [&](const Claim& claim) { return claim.lock.as_typed() == lock.name; });
-  }
-
-  const Context& context_;
-  SignalReader& signals_;
-  const std::vector<Claim>& claims_;
-  MarkerPatience patience_;
-  Instant limit_;  // for a release that writes no marker
-  bool is_signalled_ = false;
-  bool is_store_away_ = false;  // the release with the marker is unconfirmed
-  bool has_marked_ = false;
-  bool has_told_of_wait_ = false;
-  const Instant begun_ = BootClock::now();
-  std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
-  bool given_up_ = false;                            // a signal came: no lock gets another round
-};
-
-std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how, CommandOutcome& outcome,
-                                             Instant until) {
-  const bool complete = how.write_marker;
-  const auto ends = [&](End end, const char* what) {
-    context_.explain(lock.name, what);
-    return end;
-  };
-  const Instant now = BootClock::now();
-  if (lock.lost) {
-    lock.hold->release_as_lost(how.reason);
-    return complete && now >= lock.lease.deadline ? tell_of_wait(lock, k_lease_ended_first) : End::unknown;
-  }
-  const Instant limit = lock.lease.deadline == k_never
-                            ? now + k_unleased_time
-                            : std::min(lock.lease.deadline, complete ? k_never : limit_);
-  std::string& trouble = failures_[&lock];
-  if (!trouble.empty() && (given_up_ || now >= limit)) return unconfirmed(lock, complete, trouble);
-  if (now >= lock.lease.deadline) {
-    lock.hold->release_as_lost(k_lease_ended_first);
-    return complete ? tell_of_wait(lock, k_lease_ended_first) : ends(End::unknown, k_lease_ended_first);
-  }
-  Instant deadline = std::min(until, limit);
-  for (Interrupt interrupt{signals_.fd()};;) {
-    auto released = lock.hold->release(how, deadline, interrupt);
-    if (!released) {
-      trouble = "the release could not be confirmed: " + released.error().what;
-      if (needs_another_round(released, until, limit)) return std::nullopt;
-      return unconfirmed(lock, complete, trouble);
-    }
-    verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
-    has_marked_ |= complete && released->marker && released->status == Released::done;
-    if (released->reclaimed) context_.tell(lock.name, k_reclaimed_text);
-    if (released->stop) outcome.record_stop_request(lock.name, *released->stop);
-    if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
-    if (released->status == Released::done) return ends(End::free, "released");
-    if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
-    take_signals();
-    if (!given_up_) continue;
-    // A signal may come by chance, as when a caller stops its nested run, and must not leave the lock taken
-    // for the rest of the lease. So the release gets one try that no signal ends, which is short unless the
-    // work would be done again without its marker.
-    interrupt = {};
-    deadline = std::min(deadline, complete ? context_.deadline() : BootClock::now() + k_try_after_signal);
-  }
+// NAME comes last, because it must get no mark if another lock turns out to be lost.
+std::vector<HeldLock*> order_of_release(LockSet& locks) {
+  std::vector<HeldLock*> order{&locks.first()};
+  for (HeldLock& lock : locks.held())
+    if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
+  return order;
 }
 
-Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) {
-  is_store_away_ |= complete;
-  if (complete && BootClock::now() < patience_.limit()) return tell_of_wait(lock, why);
-  context_.tell(lock.name, why, lock.lease.deadline == k_never ? "" : "the lease ends by itself");
-  return End::unknown;
+EndPlan plan_end_of(const Run& run, const Work& work, const HeldLock& lock) {
+  EndPlan plan = plan_end(work.end, run.request.once && !work.answer, run.settings);
+  if (lock.lost) plan.hold = EndPlan::Hold::lost;
+  if (!run.locks->is_first(lock)) plan.mark = EndPlan::Mark::none;
+  plan.end.found_done = work.answer == Answer::work_is_done;
+  if (plan.end.found_done) plan.end.reason = "the check of --unless says that the work is done";
+  return plan;
 }
 
-Release::End Release::tell_of_wait(const HeldLock& lock, const std::string& why) {
-  has_told_of_wait_ = true;
-  context_.tell(lock.name, why, k_waiting_to_mark);
-  return End::unknown;
-}
-
-Status Release::write_owed_marker(const HeldLock& lock) {
-  if (has_marked_) return {};
-  const Instant limit = patience_.limit();
-  Status written = write_late_marker(*context_.store, claim_of(lock), patience_,
-                                     is_store_away_ ? Instant() : context_.deadline(), signals_);
-  is_signalled_ |= patience_.limit() != limit;
-  if (written && has_told_of_wait_) context_.tell(lock.name, "the mark of --once is set now");
-  return written;
-}
-
-void Release::take_signals() {
-  if (!patience_.take_signals(signals_)) return;
-  is_signalled_ = true;
-  limit_ = std::min(limit_, context_.deadline());
-  given_up_ = BootClock::now() >= patience_.limit();
+Status flush_and_renew(Run& run, BlockingEndings& endings) {
+  LockSet& locks = *run.locks;
+  static_cast<void>(locks.keep_leases(BootClock::now() + k_settled));
+  run.warn(run.flush->run());
+  locks.stop_renewing();
+  for (const HeldLock& lock : locks.held()) endings.of(*lock.hold).on_renewed(lock.lease.deadline);
+  for (const auto& [lock, event] : locks.take_events()) {
+    if (const auto* const loss = std::get_if<Lost>(&event)) endings.of(*lock.hold).on_lost(*loss);
+    if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock.name, k_reclaimed_text);
+  }
+  return run.flush->check();
 }
 
 // Takes back the result of a run that a newer one has replaced, as that is no failure of its job. A short run
@@ -163,6 +59,36 @@ void excuse_if_replaced(LockSet& locks, CommandOutcome& outcome, Interrupt inter
     static_cast<void>(locks.set_command_started(false));
 }
 
+// Returns whether the user has been told that klock waits for the store.
+bool tell_of_release(const Context& context, const HeldLock& lock, const HoldEnding& ending) {
+  using enum HoldOutcome::Release;
+  const HoldOutcome& outcome = ending.outcome();
+  if (outcome.reclaimed) context.tell(lock.name, k_reclaimed_text);
+  const bool is_unconfirmed = outcome.release == unconfirmed;
+  const std::string why =
+      is_unconfirmed ? "the release could not be confirmed: " + outcome.trouble : k_lease_ended_first;
+  const bool is_over =
+      (outcome.release == lost || outcome.release == lease_over) && BootClock::now() >= lock.lease.deadline;
+  const bool waits = ending.stage() == HoldEnding::Step::add_mark && (is_unconfirmed || is_over);
+  if (waits)
+    context.tell(lock.name, why, "waiting for the store, to set the mark of --once");
+  else if (is_unconfirmed)
+    context.tell(lock.name, why, lock.lease.deadline == k_never ? "" : "the lease ends by itself");
+  else if (outcome.release == done)
+    context.explain(lock.name, lock.lease.joined ? "left to its holder" : "released");
+  else if (outcome.release != lost)
+    context.explain(lock.name, outcome.release == not_ours ? "not released" : why);
+  return waits;
+}
+
+void add_to_work(Run& run, Work& work, const HeldLock& lock, const HoldOutcome& outcome) {
+  if (outcome.loss) work.end.record_loss(lock.name, lock.lease, *outcome.loss);
+  if (outcome.stop && !outcome.is_settled) work.end.record_stop_request(lock.name, *outcome.stop);
+  if (outcome.was_lost) run.outcome.found_lost_at_release();
+  if (outcome.flush_error) work.failure = outcome.flush_error;
+  if (outcome.mark == HoldOutcome::Mark::missing) work.missing_mark = outcome.trouble;
+}
+
 // The store has seen the hold expire or be forced, or has forgotten it, and the job would count as late.
 // `ended` is the end of the command.
 void record_late_success(Run& run, Instant ended) {
@@ -179,53 +105,47 @@ void record_late_success(Run& run, Instant ended) {
 
 }  // namespace
 
-void release_locks(Run& run, Work& work) {
+void release_locks(Run& run, Work& work, Duration longest) {
   if (!run.fallback.is_locked()) return;
   LockSet& locks = *run.locks;
-  CommandOutcome& outcome = work.end;
-  if (run.request.replace) excuse_if_replaced(locks, outcome, Interrupt{run.signals.fd()});
-  // At a shutdown the store may be gone already, and the host must not wait for the end of the lease.
-  const Instant limit = work.is_signalled ? run.context().deadline() : k_never;
-  const bool marks = run.request.once && work.earns_mark();
-  const bool succeeded = result_of(outcome) == RunResult::succeeded && !work.failure &&
-                         !(run.request.once && outcome.passed_on != 0);
-  const bool found_done = work.answer == Answer::work_is_done;
-  const std::string reason =
-      found_done ? "the check of --unless says that the work is done"
-                 : describe_end(outcome) + (outcome.survivor.empty() ? "" : "; " + outcome.survivor);
-  // NAME is released last, because its marker of --once must not be written if another lock turns out to be
-  // lost.
-  std::vector<HeldLock*> order{&locks.first()};
-  for (HeldLock& lock : locks.held())
-    if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
-  const Instant ended = BootClock::now();
-  Release release(run, work, marks, limit);
-  CommandOutcome afterwards;
-  bool any_lost = false;
-  bool all_free = true;
-  release_in_rounds(order.size(), std::min(limit, locks.deadline()), [&](std::size_t index, Instant until) {
-    HeldLock& lock = *order[index];
-    const HoldEnd how{.kind = EventKind::released,
-                      .reason = reason,
-                      .succeeded = !any_lost && succeeded,
-                      .write_marker = !any_lost && marks && locks.is_first(lock),
-                      .found_done = found_done};
-    const auto end = release.release(lock, how, work.is_settled ? afterwards : outcome, until);
-    if (!end) return false;
-    all_free &= end == Release::End::free;
-    any_lost |= end == Release::End::not_ours && !work.is_settled;
-    return true;
-  });
-  work.may_mark &= !any_lost;
-  if (marks && !any_lost) {
-    work.marked = release.write_owed_marker(locks.first());
-    const bool is_unrecorded = !release.has_marked() || afterwards.stop_request;
-    if (work.marked && is_unrecorded && result_of(outcome) == RunResult::succeeded)
-      record_late_success(run, ended);
+  const Context& context = run.context();
+  Patience patience = Patience::of(run.settings);
+  patience.release = locks.deadline() == k_never ? k_unleased_time : longest;
+  BlockingEndings endings{
+      {context.store.get(), Interrupt{run.signals.fd()}, [&] { return flush_and_renew(run, endings); }},
+      patience};
+  const std::vector<HeldLock*> order = order_of_release(locks);
+  for (const HeldLock* const lock : order)
+    endings.add(lock->hold.get(), lock->claim, lock->lease, plan_end_of(run, work, *lock));
+  if (work.is_signalled) endings.on_signal();
+  const HoldEnding& of_name = endings.of(*locks.first().hold);
+  // The guard of --once stays for as long as the mark is owed, and would set it if we died.
+  const auto go_to = [&](HoldEnding::Step step) {
+    endings.run_until(step);
+    if (run.request.once && !of_name.owes_mark()) run.command.reset();
+  };
+
+  go_to(HoldEnding::Step::release);
+  if (run.request.replace) excuse_if_replaced(locks, work.end, Interrupt{run.signals.fd()});
+  go_to(HoldEnding::Step::add_mark);
+  bool has_waited = false;
+  bool are_all_free = true;
+  for (const HeldLock* const lock : order) {
+    const HoldEnding& ending = endings.of(*lock->hold);
+    has_waited |= tell_of_release(context, *lock, ending);
+    are_all_free &= ending.outcome().release == HoldOutcome::Release::done && !lock->lease.joined;
   }
-  work.is_signalled |= release.is_signalled();
-  if (any_lost) run.outcome.found_lost_at_release();
-  if (all_free) run.outcome.found_free();
+  go_to(HoldEnding::Step::finish);
+
+  for (const HeldLock* const lock : order) add_to_work(run, work, *lock, endings.of(*lock->hold).outcome());
+  const HoldOutcome& outcome = of_name.outcome();
+  const bool is_added = outcome.mark == HoldOutcome::Mark::added;
+  if (is_added && has_waited) context.tell(locks.first().name, "the mark of --once is set now");
+  const bool is_unrecorded = is_added || (outcome.mark == HoldOutcome::Mark::with_release && outcome.stop);
+  if (is_unrecorded && result_of(work.end) == RunResult::succeeded)
+    record_late_success(run, of_name.release_begun());
+  work.is_signalled = endings.is_signalled();
+  if (are_all_free) run.outcome.found_free();
 }
 
 }  // namespace klock

@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that starts the command and waits for its end.
-#include "app/locking/lease_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/inherited_fence.hpp"
 #include "app/nesting/joined_slots.hpp"
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
-#include "app/stop/stop_wait.hpp"
+#include "app/stop/unstoppable.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
 #include "proc/survivors.hpp"
 
 #include <algorithm>
-#include <map>
 
 namespace klock {
 namespace {
@@ -64,11 +62,6 @@ void see_to_survivors(Run& run, CommandOutcome& end) {
       (run.locks->deadline() - BootClock::now()) / 2;  // nobody renews the lease meanwhile
   const auto warning = await_survivors(run.plan, end, began, longest);
   if (run.warn(warning)) end.survivor = warning->what;
-  if (warning && end.stop_request && end.lost.empty())
-    for (const Claim& claim : run.plan.claims)
-      for (const HeldLock& lock : run.locks->held())
-        if (lock.name == claim.lock.as_typed())
-          log_incomplete_stop(*run.context().store, claim, lock.lease, *end.stop_request, warning->what);
 }
 
 Result<CommandOutcome> run_command(Run& run, bool can_lose_lock) {
@@ -105,32 +98,6 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 }
 
 }  // namespace
-
-void renew_during(Run& run, CommandOutcome& end, const std::function<void()>& task,
-                  Renewer::WhenAsked when_asked) {
-  std::map<HeldLock*, Renewer> renewers;
-  for (HeldLock& lock : run.locks->held()) {
-    if (lock.lease.deadline == k_never) continue;
-    Renewer& renewer =
-        renewers
-            .try_emplace(
-                &lock, *lock.hold, lock.lease, run.settings.ttl.value, [](Instant) {}, when_asked)
-            .first->second;
-    // A quick task must not interrupt a request, as that would cost the connection.
-    static_cast<void>(renewer.start(std::min(renewer.first_due(), BootClock::now() + k_settled)));
-  }
-  task();
-  for (auto& [lock, renewer] : renewers) {
-    renewer.stop();
-    lock->lease.deadline = renewer.deadline();
-    for (const RenewalEvent& event : renewer.take_events()) {
-      if (const auto* lost = std::get_if<Lost>(&event)) end.record_loss(*lock, *lost);
-      if (const auto* asked = std::get_if<StopAsked>(&event))
-        end.record_stop_request(lock->name, asked->request);
-      if (std::holds_alternative<Reclaimed>(event)) run.context().tell(lock->name, k_reclaimed_text);
-    }
-  }
-}
 
 std::vector<std::string> begin_work(Run& run) {
   run.signals.watch_all();

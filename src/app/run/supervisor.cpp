@@ -3,8 +3,6 @@
 
 #include "app/locking/lease_advice.hpp"
 #include "app/stop/unstoppable.hpp"
-#include "config/values/duration.hpp"
-#include "output/human_time.hpp"
 #include "supervise/signal_permission.hpp"
 #include "supervise/terminal.hpp"
 #include "util/signal_set.hpp"
@@ -15,7 +13,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <tuple>
 
 namespace klock {
 namespace {
@@ -28,98 +25,41 @@ constexpr std::size_t k_most_untold = 100;
 
 }  // namespace
 
-void CommandOutcome::record_stop_request(const std::string& name, StopRequest request) {
-  if (has_stop_request_or_loss()) return;
-  stop_request = std::move(request);
-  lock = name;
-}
-
-std::string CommandOutcome::record_loss(HeldLock& held, const Lost& loss) {
-  held.lost = true;
-  std::string why = loss.why + (loss.now ? " (" + describe_holder(*loss.now) + ")" : "");
-  if (has_stop_request_or_loss()) return why;
-  lost = why;
-  lock = held.name;
-  stop_request = loss.removed;
-  expired = loss.expired;
-  has_joined = held.lease.joined;
-  return why;
-}
-
-void CommandOutcome::take_trouble(const CommandOutcome& other) {
-  std::tie(lost, lock, stop_request, expired, has_joined) =
-      std::tie(other.lost, other.lock, other.stop_request, other.expired, other.has_joined);
-}
-
-bool CommandOutcome::record_end(const CommandEvent& event) {
-  if (const auto* failed = std::get_if<CommandNotStarted>(&event)) exec_error = failed->error;
-  if (const auto* ended = std::get_if<CommandEnded>(&event)) {
-    wait_status = ended->wait_status;
-    stopped = ended->stopped;
-    leftover = ended->leftover;
-    if (ended->passed_on != 0) passed_on = ended->passed_on;
-    outlasted = ended->outlasted;
-  }
-  return !std::holds_alternative<CommandStarted>(event);
-}
-
-Warning warn_of_ignored_loss(const std::string& why) {
-  return {"the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {}};
-}
-
-Warning warn_of_trouble(const Trouble& trouble, const std::string& countdown) {
-  if (trouble.deadline == k_never) return {trouble.error.what, "trying again"};
-  return {"the lease can't be renewed just now: " + trouble.error.what, countdown};
-}
-
 Supervisor::Supervisor(GuardedCommand& command, LockSet& locks, SignalReader& signals, const Context& context)
     : command_(command),
       signals_(signals),
-      locks_(locks.held()),
+      locks_(locks),
       name_(locks.first().name),
       hold_fds_(locks.descriptors()),
       context_(context),
       messages_(context, k_most_untold),
-      deadlines_(locks_.size()),
-      next_resume_(BootClock::now() + k_resume_guard),
-      renewing_from_(k_never) {
-  for (std::size_t i = 0; i < locks_.size(); ++i) {
-    HeldLock& lock = locks_[i];
-    deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
-    // Renewal goes on after a stop request, because we may have to wait for a command that cannot be stopped.
-    renewers_.push_back(std::make_unique<Renewer>(
-        *lock.hold, lock.lease, settings_.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
-        Renewer::WhenAsked::go_on));
-    renewers_[i]->use_thread(*lock.thread);
-    renewers_[i]->set_stop_margin(kill_after_within_lease(settings_));
-    renewing_from_ =
-        std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
-  }
+      next_resume_(BootClock::now() + k_resume_guard) {
+  const auto on_extended = [this](Instant deadline) {
+    command_.extend(deadline);
+    command_.keep_open(hold_fds_);  // the renewal may have replaced a removed lock file
+  };
+  locks_.plan_renewals({on_extended, kill_after_within_lease(settings_)});
+  renewing_from_ = locks_.start_due();
 }
 
 Status Supervisor::prepare() {
   // If Suspension::open() fails, Ctrl-Z still suspends klock, but without the warning about the lease.
   if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
-  for (const auto& renewer : renewers_) {
-    auto reserved = renewer->reserve();
-    if (reserved) continue;
-    reserved.error().what += "; the command was not started";
-    return reserved;
-  }
-  return {};
+  Status reserved = locks_.reserve_threads();
+  if (!reserved) reserved.error().what += "; the command was not started";
+  return reserved;
 }
 
 Result<CommandOutcome> Supervisor::run(bool warned) {
   warned_ = warned;
   if (!may_signal_all()) next_unstoppable_check_ = BootClock::now() + unstoppable_pauses_.next();
-  std::vector<pollfd> fds(5 + renewers_.size());
-  for (;;) {
-    fds[0] = {signals_.fd(), POLLIN, 0};
-    fds[1] = {command_.event_fd(), POLLIN, 0};
-    fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
-    fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
-    fds[4] = messages_.wanted();
-    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[5 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
+  for (std::vector<pollfd> fds;;) {
+    fds = {{signals_.fd(), POLLIN, 0},
+           {command_.event_fd(), POLLIN, 0},
+           {suspension_ ? suspension_->fd() : -1, POLLIN, 0},
+           {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0},
+           messages_.wanted()};
+    for (const int fd : locks_.event_fds()) fds.push_back({fd, POLLIN, 0});
     if (poll_or_fail(fds, poll_timeout(next_due())) < 0)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
@@ -160,28 +100,13 @@ Instant Supervisor::next_due() const {
 }
 
 void Supervisor::check_files() {
-  for (const auto& renewer : renewers_) renewer->poll_now();
+  locks_.poll_now();
   on_renewal_events();
 }
 
 void Supervisor::start_renewing() {
-  renewing_from_ = k_never;
-  for (const auto& renewer : renewers_)
-    if (!renewer->start_or_poll()) renewing_from_ = BootClock::now() + k_start_again;
+  renewing_from_ = locks_.start_renewing() ? k_never : BootClock::now() + k_start_again;
   on_renewal_events();
-}
-
-// Records the new deadline of one lock, and gives the guard the earliest deadline of all locks. Two renewal
-// threads may race here, and the slower one may write a stale value. So each checks again after writing.
-void Supervisor::extend(std::size_t lock, Instant deadline) {
-  deadlines_[lock] = deadline.time_since_epoch().count();
-  const auto earliest = [this] { return std::min_element(deadlines_.begin(), deadlines_.end())->load(); };
-  Instant::rep told = 0;
-  do {
-    told = earliest();
-    command_.extend(Instant(Duration(told)));
-  } while (told != earliest());
-  command_.keep_open(hold_fds_);  // the renewal may have replaced a removed lock file
 }
 
 void Supervisor::check_for_unstoppable() {
@@ -205,9 +130,8 @@ void Supervisor::on_refusal(const SignalDenied& refusal) {
 // If a lock is lost and the command could not be stopped, warns of that once. The warning cannot wait for the
 // outcome, which is reported only when the command has ended.
 void Supervisor::tell_overlap() {
-  const auto lost =
-      std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
-  if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
+  const auto lost = std::ranges::find(locks_.held(), true, &HeldLock::lost);
+  if (!end_.stop_refused || lost == locks_.held().end() || !std::exchange(may_tell_overlap_, false)) return;
   messages_.tell(lost->name, "the lock is lost, and the command still runs",
                  "the next holder may run at the same time");
 }
@@ -224,18 +148,6 @@ void Supervisor::tell_suspension() const {
   if (end_.lost.empty()) tell_of_suspension(context_, name_, command_.safe_until());
 }
 
-void tell_of_suspension(const Context& context, const std::string& name, Instant until) {
-  const Instant now = BootClock::now();
-  if (until == k_never || until <= now) return;
-  // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
-  if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
-  const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
-  context.tell(
-      name, "suspended, so the lease of " + format_duration(context.settings.ttl.value) + " is not renewed",
-      "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
-          (context.settings.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
-}
-
 void Supervisor::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
@@ -247,16 +159,15 @@ void Supervisor::on_signals() {
 }
 
 void Supervisor::on_renewal_events() {
-  for (std::size_t i = 0; i < renewers_.size(); ++i)
-    for (const RenewalEvent& event : renewers_[i]->take_events())
-      std::visit([&](const auto& one) { on(locks_[i], one); }, event);
+  for (const HeldLocks::Event& event : locks_.take_events())
+    std::visit([&](const auto& one) { on(event.lock, one); }, event.what);
 }
 
 void Supervisor::on(HeldLock& lock, const Lost& lost) {
   const bool is_stopping = end_.stop_request && end_.lost.empty();
-  const std::string why = end_.record_loss(lock, lost);
+  end_.record_loss(lock.name, lock.lease, lost);
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return command_.stop(StopCause::lost);
-  messages_.tell(lock.name, warn_of_ignored_loss(why).what);
+  messages_.tell(lock.name, warn_of_ignored_loss(describe_loss(lost)).what);
 }
 
 void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
@@ -295,25 +206,21 @@ Result<bool> Supervisor::on_command_event() {
 CommandOutcome Supervisor::finish() {
   // These writes may block, and the lease has to last meanwhile for a process that still has a locked file.
   if (command_.is_guard_staying()) messages_.flush(true);
-  for (const auto& renewer : renewers_) renewer->stop();
+  locks_.stop_renewing();
   on_renewal_events();
   // Check the lock files now, so that the user hears of a removed one: the release would restore it silently.
   if (settings_.on_gone.value == OnGone::reclaim) check_files();
-  std::size_t first = 0;  // the index of the lease that expires first
-  for (std::size_t i = 0; i < renewers_.size(); ++i) {
-    locks_[i].lease.deadline = renewers_[i]->deadline();
-    if (locks_[i].lease.deadline < locks_[first].lease.deadline) first = i;
-  }
+  HeldLock& first =
+      *std::ranges::min_element(locks_.held(), {}, [](const HeldLock& lock) { return lock.lease.deadline; });
   // If the guard enforces the deadline, a command that it did not stop has ended in time, however late we
   // hear of the end. With --on-lost warn the guard does not enforce it, so we check the deadline here.
-  const bool unwatched =
-      settings_.on_lost.value == OnLost::warn && BootClock::now() >= locks_[first].lease.deadline;
+  const bool unwatched = settings_.on_lost.value == OnLost::warn && BootClock::now() >= first.lease.deadline;
   if (end_.lost.empty() && (end_.stopped == StopCause::deadline || unwatched)) {
-    end_.lost = renewers_[first]->why_expired();
+    // The expiry counts even after a stop request.
+    end_.lost = locks_.expire(first).why;
     end_.expired = true;
-    end_.has_joined = locks_[first].lease.joined;
-    end_.lock = locks_[first].name;
-    locks_[first].lost = true;
+    end_.has_joined = first.lease.joined;
+    end_.lock = first.name;
   }
   messages_.flush(true);
   return std::move(end_);

@@ -2,6 +2,7 @@
 #include "app/run/survivors.hpp"
 
 #include "app/nesting/hold_places.hpp"
+#include "app/stop/process_names.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "proc/survivors.hpp"

@@ -3,9 +3,9 @@
 // descendants that have begun at `since` or later count.
 #pragma once
 
+#include "app/holds/command_outcome.hpp"
 #include "app/run/plan.hpp"
-#include "app/run/supervisor.hpp"
-#include "app/stop/unstoppable.hpp"
+#include "app/warning.hpp"
 
 namespace klock {
 

@@ -3,6 +3,7 @@
 
 #include "app/script/release_notice.hpp"
 #include "app/script/script_steps.hpp"
+#include "app/stop/process_names.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"

@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "app/stop/unstoppable.hpp"
 
-#include "proc/procfs.hpp"
+#include "app/stop/process_names.hpp"
 #include "supervise/program.hpp"
 #include "supervise/signal_permission.hpp"
 #include "supervise/signals.hpp"
-#include "util/small_file.hpp"
 
 #include <unistd.h>
 
 #include <algorithm>
-#include <set>
 
 namespace klock {
 namespace {
@@ -31,23 +29,6 @@ std::string first_program_of(const std::string& text) {
 }
 
 }  // namespace
-
-std::string name_process(pid_t pid) {
-  std::string name = read_small_file("/proc/" + std::to_string(pid) + "/comm", 64);
-  if (name.ends_with('\n')) name.pop_back();
-  return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
-}
-
-std::string describe_survivors(const std::vector<ProcessFacts>& processes) {
-  constexpr std::size_t k_most_named = 4;
-  std::set<pid_t> seen{processes.front().pid};
-  std::string others;
-  for (const ProcessFacts& one : processes)
-    if (seen.insert(one.pid).second && seen.size() <= k_most_named)
-      others += (others.empty() ? ", as does " : ", ") + name_process(one.pid);
-  if (seen.size() > k_most_named) others += " and " + std::to_string(seen.size() - k_most_named) + " more";
-  return name_process(processes.front().pid) + " goes on without the lock" + others;
-}
 
 std::optional<Warning> warn_of_program(const std::string& program,
                                        const std::optional<std::string>& shell_command) {
@@ -78,19 +59,6 @@ std::optional<Warning> warn_of_kill(int outlasted) {
   return Warning{
       "the job had not ended in time after SIG" + signal_name(outlasted) + ", so klock has sent SIGKILL",
       "give it more time with -k"};
-}
-
-Status GuardRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
-  if (!store.capabilities().leases) return {};
-  claim.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
-  holds_.push_back(store.attach(claim));
-  // The hold may be an ancestor's, with a shorter lease than our ttl. Marking it as joined makes the renewer
-  // go by the time that is left, and not by the ttl.
-  const Lease lease{.acquired_at = BootClock::now(), .deadline = deadline, .joined = true};
-  renewers_.push_back(std::make_unique<Renewer>(
-      *holds_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));
-  renewers_.back()->report_ends_only();
-  return renewers_.back()->start();
 }
 
 }  // namespace klock

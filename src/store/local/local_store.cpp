@@ -99,7 +99,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
     for (const auto& [claim, note] : markers) {
       KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
-      if (!earlier) KLOCK_CHECK(markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.in_series));
+      if (!earlier) KLOCK_CHECK(markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.is_item));
     }
     flush_markers();
     return {};

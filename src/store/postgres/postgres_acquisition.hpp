@@ -12,7 +12,7 @@ class PostgresAcquisition final : public Acquisition {
   PostgresAcquisition(std::unique_ptr<PostgresBackend> backend, Claim claim,
                       std::shared_ptr<rules::Pipeline> pipeline)
       : backend_(*backend),
-        is_pipelined_(claim.is_pipelined),
+        is_pipelined_(pipeline != nullptr),
         session_(
             std::make_unique<rules::Session>(std::move(backend), std::move(claim), std::move(pipeline))) {}
 

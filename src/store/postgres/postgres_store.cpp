@@ -45,13 +45,13 @@ class Store final : public LockStore,
 
   std::string describe() const override { return description_; }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    auto backend = make_backend(claim.shares_connection && !allows_stale_reads_);
-    auto pipeline = claim.is_pipelined ? pipeline_ : nullptr;
+    auto backend = make_backend(claim.connection != ConnectionUse::own && !allows_stale_reads_);
+    auto pipeline = claim.connection == ConnectionUse::always_shared ? pipeline_ : nullptr;
     return std::make_unique<PostgresAcquisition>(std::move(backend), std::move(claim), std::move(pipeline));
   }
   std::unique_ptr<Hold> attach(Claim claim) override {
-    auto pipeline = claim.is_pipelined ? pipeline_ : nullptr;
-    auto backend = make_backend(claim.is_pipelined);
+    auto pipeline = claim.connection == ConnectionUse::always_shared ? pipeline_ : nullptr;
+    auto backend = make_backend(pipeline != nullptr);
     return std::make_unique<rules::Session>(std::move(backend), std::move(claim), std::move(pipeline));
   }
 

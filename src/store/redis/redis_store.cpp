@@ -109,7 +109,7 @@ class Store final : public LockStore,
   Io<std::vector<LockName>> known_locks(Instant deadline, Interrupt interrupt);
   std::unique_ptr<FallbackSession> session_for(Claim claim) {
     if (claim.job) claim.job->ends_late = std::holds_alternative<ClusterUrl>(topology_);
-    if (!claim.is_pipelined)
+    if (claim.connection != ConnectionUse::always_shared)
       return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
     if (!pipeline_)
       pipeline_ = std::make_shared<ScriptPipeline>(topology_, role_check(topology_, claim), idle_);
@@ -127,7 +127,7 @@ class Store final : public LockStore,
   const Topology topology_;
   const std::string prefix_;
   const Scripting scripting_;
-  IdleConnections idle_;  // for requests that only read, and for Claim::is_pipelined
+  IdleConnections idle_;  // for requests that only read, and for ConnectionUse::always_shared
   std::shared_ptr<ScriptPipeline> pipeline_;
   // The check of the server's role for requests that only read; allow_stale_reads() relaxes it.
   RoleCheck role_check_;

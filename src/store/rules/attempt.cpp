@@ -130,7 +130,7 @@ class AttemptRule {
   Milliseconds waited() const { return in_ms(draft_.now() - waiter_.since); }
 
   void give_up(EventKind kind, const char* reason = "") {
-    if (claim_.in_series) return;
+    if (claim_.is_item) return;
     Event& event = draft_.log(kind, waiter_);
     event.waited = waited();
     event.reason = reason;
@@ -161,7 +161,7 @@ class AttemptRule {
     Event& event = draft_.log(EventKind::acquired, hold);
     event.waited = waited();
     event.ttl = in_ms(hold.ttl);
-    if (claim_.in_series) event.scope = Event::Scope::statistics;
+    if (claim_.is_item) event.scope = Event::Scope::statistics;
     Lease lease = lease_of(hold);
     lease.fence_restarted = restarts;
     return lease;

@@ -116,7 +116,7 @@ class ReleaseRule {
     Entry logged = hold;
     if (kind == EventKind::forced) logged.stop = reply_.result.stop;
     const bool is_quiet = end_.is_quiet && kind == EventKind::released;
-    if (claim_.in_series && !is_quiet) {
+    if (claim_.is_item && !is_quiet) {
       Event& start = draft_.log(EventKind::acquired, hold);
       start.wall_us = hold.since.count();
       start.waited = Milliseconds();

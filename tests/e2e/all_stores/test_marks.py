@@ -72,10 +72,9 @@ def test_a_signal_that_ends_nothing_or_a_run_without_once_keeps_status_0(anywher
 def test_a_signal_after_the_end_of_the_command_withholds_no_mark(anywhere):
     job = anywhere.hold("n", *ONCE, command=UNTIL_GO)
     command = job.command
-    guard = process(command).ppid
     job.send(signal.SIGSTOP)
     anywhere.let("go")
-    wait_until(lambda: getattr(process(guard), "state", "Z") == "Z", what="the guard has seen the command end")
+    wait_until(lambda: process(command) is None, what="the guard has seen the command end")
     job.send(signal.SIGTERM)
     job.send(signal.SIGCONT)
     assert (job.wait(), job.err) == (0, "") and mark(anywhere)
@@ -129,7 +128,7 @@ def test_a_mark_that_stays_missing_gives_74_and_the_message_sets_it(request, mak
 @servers
 def test_after_a_signal_klock_tries_until_the_lease_ends(request, make_klock, name, away):
     server, klock, job = end_in_outage(request, make_klock, name, away, lambda klock: klock.hold("n", *ONCE, command=UNTIL_GO))
-    wait_until(lambda: not klock.leftovers()[1:], what="the command has ended")
+    wait_until(lambda: not klock.leftovers()[2:], what="only klock and its guard are left")
     job.send(signal.SIGTERM)
     assert holds_for(lambda: job.status is None, 7)
     server.start()

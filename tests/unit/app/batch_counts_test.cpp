@@ -104,31 +104,25 @@ TEST(BatchCounts, WithFourEqualCallsOnEvenItemsTheTimeToGoIsWithinAQuarterFromAT
 }
 
 TEST(Tally, RecountsThatFindNothingTakeTwoRequestsAndCoverTheListInTurn) {
-  const std::string text(4500, 'x');
-  Items items;
-  for (const char& letter : text) items.emplace_back(&letter, 1);
-  Tally tally(items);
-  std::set<const char*> asked;
+  Tally tally(4500);
+  std::set<ItemIndex> asked;
   for (int recount = 0; recount < 4; ++recount) {
     int requests = 0;
     for (tally.begin_recount(k_never); tally.is_recounting(); ++requests) {
-      for (const std::string_view item : tally.items_to_recount()) asked.insert(item.data());
+      for (const ItemIndex item : tally.items_to_recount()) asked.insert(item);
       tally.on_recount(std::vector<bool>(tally.items_to_recount().size()), {});
     }
     EXPECT_EQ(requests, 2);
   }
-  EXPECT_EQ(asked.size(), items.size());
+  EXPECT_EQ(asked.size(), 4500U);
 }
 
 TEST(Tally, ARecountThatKeepsFindingMarksEndsAfterItsTime) {
-  const std::string text(9000, 'x');
-  Items items;
-  for (const char& letter : text) items.emplace_back(&letter, 1);
-  Tally tally(items);
+  Tally tally(9000);
   Instant now{};
   for (tally.begin_recount(Instant(std::chrono::seconds(2))); tally.is_recounting();)
     tally.on_recount(std::vector(k_items_per_request, true), now += std::chrono::seconds(1));
-  EXPECT_EQ(tally.count(Tally::State::done), 3 * k_items_per_request);
+  EXPECT_EQ(tally.count(ItemState::done), 3 * k_items_per_request);
 }
 
 // A mark appears every `gap`, `count` times.

@@ -40,7 +40,7 @@ TEST(ItemList, LineEndsByteOrderMarksEmptyLinesAndRepetitionsMakeNoDifference) {
         add_line(random() % 2 == 0 ? std::string(" \t ", random() % 4) : items[random() % (i + 1)]);
     }
     if (!text.empty() && random() % 2 == 0) text.pop_back();
-    ASSERT_EQ(*split_list(text, false), Items(items.begin(), items.end())) << "seed " << seed;
+    ASSERT_EQ(*split_list(text, false), ItemTexts(items.begin(), items.end())) << "seed " << seed;
   }
 }
 
@@ -51,24 +51,24 @@ TEST(ItemList, WithNullItemsKeepEveryOtherByte) {
     std::string text;
     for (const std::string& item : items) text += item + std::string(1 + random() % 2, '\0');
     if (!text.empty() && random() % 2 == 0) text.pop_back();
-    ASSERT_EQ(*split_list(text, true), Items(items.begin(), items.end())) << "seed " << seed;
+    ASSERT_EQ(*split_list(text, true), ItemTexts(items.begin(), items.end())) << "seed " << seed;
   }
 }
 
 TEST(ItemList, OfSeveralSpellingsOfAnItemTheFirstStaysAsItIsListed) {
   EXPECT_EQ(*split_list("  7\n7\n./a\na\nx://u:1@h\n x://u:1@h\n", false),
-            (Items{"  7", "./a", "x://u:1@h"}));
+            (ItemTexts{"  7", "./a", "x://u:1@h"}));
   EXPECT_EQ(split_list("x://u:1@h\nx://u:2@h\n", false).error().kind, ErrorKind::bad_input);
   EXPECT_EQ(*split_list(" 7\0./7\0"
                         "7\0"sv,
                         true),
-            (Items{" 7", "./7"}));
+            (ItemTexts{" 7", "./7"}));
 }
 
 TEST(ItemList, Utf16AndBareCarriageReturnsAreRefused) {
   EXPECT_EQ(split_list("\xff\xfex\0\n\0"sv, false).error().what, "the list contains a NUL byte");
   EXPECT_EQ(split_list("a\rb\r", false).error().kind, ErrorKind::bad_input);
-  EXPECT_EQ(*split_list("a\rb\n", false), Items{"a\rb"});
+  EXPECT_EQ(*split_list("a\rb\n", false), ItemTexts{"a\rb"});
 }
 
 TEST(ItemList, AnItemIsRefusedOnlyAboveItsLimit) {

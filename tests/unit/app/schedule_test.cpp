@@ -15,20 +15,14 @@ namespace {
 using test::BatchPlan;
 using test::SimulatedBatch;
 
-Items items_of_letters(std::string_view letters) {
-  Items items;
-  for (std::size_t i = 0; i < letters.size(); ++i) items.push_back(letters.substr(i, 1));
-  return items;
-}
-
 std::uint64_t last_choice(std::uint64_t limit) {
   return limit - 1;
 }
 
 // Takes the locks that the schedule wants, and starts the first item.
-std::string_view take_and_start(Schedule& schedule) {
+ItemIndex take_and_start(Schedule& schedule) {
   schedule.on_taken(std::vector<std::optional<ItemEnd>>(schedule.begin_take(last_choice, {}).size()), {});
-  return schedule.start([](std::string_view) { return true; }).front();
+  return schedule.start([](ItemIndex) { return true; }).front();
 }
 
 // A call that is alone. Each letter is an item that takes ten seconds. Capitals fail.
@@ -36,7 +30,7 @@ struct ScheduledCall {
   std::string_view letters;
   std::size_t parallel = 1;
   std::optional<Duration> patience = {};
-  std::function<ItemState(char, Duration)> state = [](char, Duration) { return ItemState::pending; };
+  std::function<StoredState(char, Duration)> state = [](char, Duration) { return StoredState::pending; };
 
   // Returns each start with its second, and then the second of the end and the counts.
   std::string story() const {
@@ -60,9 +54,11 @@ struct ScheduledCall {
 };
 
 // Another call runs the item a until that second, and leaves it in the state `then`.
-auto a_runs_until(int second, ItemState then) {
+auto a_runs_until(int second, StoredState then) {
   return [=](char item, Duration time) {
-    return item != 'a' ? ItemState::pending : time < std::chrono::seconds(second) ? ItemState::running : then;
+    return item != 'a'                           ? StoredState::pending
+           : time < std::chrono::seconds(second) ? StoredState::running
+                                                 : then;
   };
 }
 
@@ -73,49 +69,47 @@ TEST(Schedule, ItemsStartInOrderWithinTheLimitAndAFailureIsNotRepeated) {
 }
 
 TEST(Schedule, ABusyItemIsAwaitedAndDoneOnlyIfItHasNoMark) {
-  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(60, ItemState::done)}.story()),
+  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(60, StoredState::done)}.story()),
             "b0 end60: 2 done, 0 running, 0 failed, 0 left");
-  EXPECT_EQ((ScheduledCall{"ab", 2, {}, a_runs_until(5, ItemState::pending)}.story()),
+  EXPECT_EQ((ScheduledCall{"ab", 2, {}, a_runs_until(5, StoredState::pending)}.story()),
             "b0 a5 end15: 2 done, 0 running, 0 failed, 0 left");
 }
 
 TEST(Schedule, TheLimitOfTheWaitCountsFromTheEndOfTheOwnItems) {
-  EXPECT_EQ((ScheduledCall{"abc", 1, std::chrono::seconds(5), a_runs_until(60, ItemState::done)}.story()),
+  EXPECT_EQ((ScheduledCall{"abc", 1, std::chrono::seconds(5), a_runs_until(60, StoredState::done)}.story()),
             "b0 c10 end25: 2 done, 0 running, 0 failed, 1 left");
 }
 
 TEST(Schedule, WithoutPatienceABusyItemIsTriedOnceMoreAfterTheOwnItems) {
-  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(5, ItemState::pending)}.story()),
+  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(5, StoredState::pending)}.story()),
             "b0 a10 end20: 2 done, 0 running, 0 failed, 0 left");
-  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(11, ItemState::pending)}.story()),
+  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(11, StoredState::pending)}.story()),
             "b0 end10: 1 done, 0 running, 0 failed, 1 left");
 }
 
 TEST(Schedule, APausedItemIsLeftWithoutAWait) {
-  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(0, ItemState::paused)}.story()),
+  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(0, StoredState::paused)}.story()),
             "b0 end10: 1 done, 0 running, 0 failed, 1 left");
 }
 
 TEST(Schedule, AWaitFollowsEachPassHoweverSlowlyTheStoreAnswers) {
-  const Items items{"a"};
-  Schedule schedule(items, {});
+  Schedule schedule(1, {});
   schedule.on_marks({false}, {});
-  schedule.on_states({ItemState::running}, Crowd{2}, {});
+  schedule.on_states({StoredState::running}, Crowd{2}, {});
   schedule.next_pass({});
   const Instant answered = Instant() + std::chrono::seconds(3);
-  schedule.on_states({ItemState::running}, Crowd{2}, answered);
+  schedule.on_states({StoredState::running}, Crowd{2}, answered);
   EXPECT_EQ(schedule.next_step(answered).kind, Schedule::Step::Kind::wait);
 }
 
 // Loses the race for the first item, and returns the letters of the next takes.
 std::string takes_after_lost_race(std::optional<Crowd> crowd) {
-  const Items items = items_of_letters("abcdefghijklmnopqrstuvwxyz");
-  Schedule schedule(items, {});
+  Schedule schedule(26, {});
   schedule.on_marks(std::vector<bool>(26), {});
   std::string takes;
   for (int i = 0; i < 4; ++i) {
-    schedule.on_states(std::vector(schedule.begin_inspection({}).size(), ItemState::pending), crowd, {});
-    takes += schedule.begin_take(last_choice, {}).front();
+    schedule.on_states(std::vector(schedule.begin_inspection({}).size(), StoredState::pending), crowd, {});
+    takes += static_cast<char>('a' + schedule.begin_take(last_choice, {}).front());
     schedule.on_taken({ItemEnd::skipped}, {});
   }
   return takes;
@@ -131,11 +125,10 @@ TEST(Schedule, ACallThatIsAloneOrMayNotCountKeepsTheOrderAfterALostRace) {
 }
 
 TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
-  const Items items = items_of_letters("ab");
-  Schedule schedule(items, {2});
+  Schedule schedule(2, {2});
   schedule.on_marks({false, false}, {});
-  schedule.on_states({ItemState::running, ItemState::pending}, Crowd{2}, {});
-  const std::string_view own = take_and_start(schedule);
+  schedule.on_states({StoredState::running, StoredState::pending}, Crowd{2}, {});
+  const ItemIndex own = take_and_start(schedule);
   schedule.put_off_next_pass(Instant() + std::chrono::seconds(10));
   EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::wait);
   schedule.on_command_end({});
@@ -144,13 +137,11 @@ TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
 }
 
 TEST(Schedule, ACallThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
-  const std::string letters(k_items_per_request + 1, 'a');
-  const Items items = items_of_letters(letters);
-  Schedule schedule(items, {});
+  Schedule schedule(k_items_per_request + 1, {});
   schedule.on_marks(std::vector<bool>(k_items_per_request), {});
   schedule.halt();
   EXPECT_FALSE(schedule.has_read_marks());
-  EXPECT_TRUE(Schedule({}, {}).has_read_marks());
+  EXPECT_TRUE(Schedule(0, {}).has_read_marks());
 }
 
 BatchPlan seeded_plan(unsigned seed) {
@@ -222,17 +213,16 @@ TEST(Schedule, WithMaxArgsAllCommandsButTheLastAreFull) {
 }
 
 TEST(Schedule, AnItemThatHasFailedHereAndHasAMarkNowIsDoneButStillCountsAsAnAttempt) {
-  const Items items = items_of_letters("abc");
-  Schedule schedule(items, {.most_failures = 1});
+  Schedule schedule(3, {.most_failures = 1});
   schedule.on_marks({false, false, false}, {});
-  schedule.on_states(std::vector(3, ItemState::pending), Crowd{1}, {});
-  const std::string_view item = take_and_start(schedule);
+  schedule.on_states(std::vector(3, StoredState::pending), Crowd{1}, {});
+  const ItemIndex item = take_and_start(schedule);
   schedule.on_command_end({});
   schedule.on_end(item, ItemEnd::failed, {});
   ASSERT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::finish);
   schedule.recount_all();
   ASSERT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::recount);
-  EXPECT_EQ(schedule.begin_recount({}), items);
+  EXPECT_EQ(schedule.begin_recount({}), (Items{0, 1, 2}));
   schedule.on_recount({true, false, true}, {});
   EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::finish);
   EXPECT_EQ(schedule.counts(), (ItemCounts{.done = 2, .left = 1, .failed_here = 1}));
@@ -240,10 +230,9 @@ TEST(Schedule, AnItemThatHasFailedHereAndHasAMarkNowIsDoneButStillCountsAsAnAtte
 }
 
 TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
-  const Items items = items_of_letters("ab");
-  Schedule schedule(items, {});
+  Schedule schedule(2, {});
   schedule.on_marks({false, false}, {});
-  schedule.on_states(std::vector(2, ItemState::pending), Crowd{1}, {});
+  schedule.on_states(std::vector(2, StoredState::pending), Crowd{1}, {});
   take_and_start(schedule);
   const Instant later(std::chrono::seconds(10));
   schedule.halt();
@@ -254,16 +243,15 @@ TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
 }
 
 TEST(Schedule, ACallThatPollsAllItsOpenItemsNeedsNoRecountUnlessAnItemIsPaused) {
-  for (const ItemState second : {ItemState::done, ItemState::paused}) {
-    const Items items = items_of_letters("ab");
-    Schedule schedule(items, {});
+  for (const StoredState second : {StoredState::done, StoredState::paused}) {
+    Schedule schedule(2, {});
     schedule.on_marks({false, false}, {});
-    schedule.on_states({ItemState::running, second}, Crowd{2}, {});
+    schedule.on_states({StoredState::running, second}, Crowd{2}, {});
     const Instant later(std::chrono::seconds(9));
     schedule.next_pass(later);
-    schedule.on_states({ItemState::running}, Crowd{2}, later);
+    schedule.on_states({StoredState::running}, Crowd{2}, later);
     EXPECT_EQ(schedule.next_step(later).kind,
-              second == ItemState::done ? Schedule::Step::Kind::wait : Schedule::Step::Kind::recount);
+              second == StoredState::done ? Schedule::Step::Kind::wait : Schedule::Step::Kind::recount);
   }
 }
 

@@ -196,7 +196,7 @@ TEST_F(RenewerTest, NotMineIsLossAtOnce) {
 }
 
 TEST_F(RenewerTest, PassesAnOrderToStopOn) {
-  session.wakes = {news};
+  session.wakes = {news, test::no_news};
   session.renewals = {[](Instant, Interrupt) -> Result<Renewal> {
     return Renewed{.deadline = BootClock::now() + 1h, .stop = StopRequest{"root@a", "why"}};
   }};

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
-// The items whose locks a call of `klock each` may hold, in memory that it shares with its guards. If the
-// klock process dies, the call's guard finds here what it has to mark and to release.
+// The items whose locks an invocation of `klock each` may hold, in memory that it shares with its guards. If
+// the klock process dies, the invocation's guard finds here what it has to mark and to release.
 #pragma once
 
 #include "app/each/list/file_state.hpp"
+#include "app/each/list/item_state.hpp"
 #include "util/text/text_field.hpp"
 
 #include <array>
@@ -11,34 +12,28 @@
 
 namespace klock {
 
-// A process may die at any moment, so `state` changes after the members that it gives a meaning.
+// A process may die at any moment, so `state` and `has_old_mark` change after the members that they give a
+// meaning.
 struct HoldRow {
-  enum class State : char {
-    free,
-    taken,     // or asked for
-    unmarked,  // taken, and without its old mark, which had `note`
-    started,   // in `slot`, with `file` as it was before
-    failed,    // or bound to fail, as after a signal
-    succeeded  // its mark is to have `note`
-  };
+  bool has_started() const { return state >= ItemState::running; }
+  // The take has removed the mark of another version, which the item gets back unless it starts.
+  bool owes_old_mark() const { return has_old_mark && !has_started(); }
 
-  void set(State next, const std::string& its_note) {
-    put_text(note, its_note);
-    state = next;
-  }
-
-  std::atomic<State> state = State::free;
-  std::size_t position = 0;  // in the list
-  std::size_t slot = 0;
-  FileState file;
+  // `left`: the row is free. A command has `failed` as soon as it is bound to, as after a signal. An item
+  // that fails without a command stays `taken`.
+  std::atomic<ItemState> state = ItemState::left;
+  std::atomic<bool> has_old_mark = false;
+  ItemIndex item = 0;
+  std::size_t worker = 0;  // once it is running
+  FileState file;          // likewise, as it was before the command
   std::array<char, 33> token{};
-  std::array<char, 80> note{};
+  std::array<char, 80> note{};  // of the mark that is owed
 };
 
 class HoldTable {
  public:
   static constexpr std::size_t k_rows = 32'768;
-  static constexpr std::size_t k_slots = 256;
+  static constexpr std::size_t k_workers = 256;
 
   HoldTable() {}  // NOLINT(modernize-use-equals-default): rows take no memory until they are added
 
@@ -50,9 +45,9 @@ class HoldTable {
   }
   HoldRow& operator[](std::size_t index) { return rows_[index]; }
 
-  std::atomic<bool> has_begun = false;  // the call has had its lock
-  // The guard of a slot sets this when its command succeeds, as the klock process may never hear of that.
-  std::array<std::atomic<bool>, k_slots> has_succeeded{};
+  std::atomic<bool> has_begun = false;  // the invocation has had its lock
+  // The guard of a worker sets this when its command succeeds, as the klock process may never hear of that.
+  std::array<std::atomic<bool>, k_workers> has_succeeded{};
 
  private:
   std::atomic<std::size_t> size_ = 0;

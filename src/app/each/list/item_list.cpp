@@ -8,6 +8,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 
@@ -42,7 +43,7 @@ std::string_view item_of_line(std::string_view line) {
 // memory.
 class SeenItems {
  public:
-  SeenItems(const Items& items, std::size_t most, bool null)
+  SeenItems(const ItemTexts& items, std::size_t most, bool null)
       : items_(items), null_(null), slots_(most + most / 2 + 1) {}
 
   // The item that has the identity of `item`. If there is none, the caller must append `item` to the list.
@@ -62,7 +63,7 @@ class SeenItems {
     std::uint32_t hash = 0, place = 0;  // `place` counts from 1
   };
 
-  const Items& items_;
+  const ItemTexts& items_;
   const bool null_;
   std::vector<Slot> slots_;
 };
@@ -117,9 +118,9 @@ Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_sl
   return text;
 }
 
-Result<Items> split_list(std::string_view text, bool null, std::size_t more_per_item) {
+Result<ItemTexts> split_list(std::string_view text, bool null, std::size_t more_per_item) {
   if (!null) KLOCK_CHECK(check_lines(text));
-  Items items;
+  ItemTexts items;
   const auto ends = static_cast<std::size_t>(std::ranges::count(text, null ? '\0' : '\n'));
   const std::size_t most = std::min(ends, k_most_list_items) + 1;
   KLOCK_CHECK(check_memory(most * (k_bytes_per_item + more_per_item)));

@@ -4,11 +4,9 @@
 
 #include "util/result.hpp"
 
-#include <algorithm>
 #include <cstdlib>
 #include <functional>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,17 +17,7 @@ inline constexpr std::size_t k_longest_item = std::size_t{100} << 10;  // bytes
 inline constexpr std::size_t k_most_list_items = 10'000'000;
 inline constexpr std::size_t k_largest_list = std::size_t{1} << 30;  // bytes
 
-using Items = std::vector<std::string_view>;
-
-// The items of a list are views into one text, so their addresses have the order of the list.
-inline bool is_earlier_item(std::string_view one, std::string_view other) {
-  return one.data() < other.data();
-}
-
-// Precondition: `item` is an element of `items`, and not a copy of its text.
-inline std::size_t position_in(std::span<const std::string_view> items, std::string_view item) {
-  return static_cast<std::size_t>(std::ranges::lower_bound(items, item, is_earlier_item) - items.begin());
-}
+using ItemTexts = std::vector<std::string_view>;
 
 // realloc(3) moves a large text without a copy, and reports a lack of memory.
 struct ListText {
@@ -48,6 +36,6 @@ Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_sl
 // mark before it and carriage returns after it; a line of only spaces and tabs is empty. Errors: bad_input,
 // also if other items share an identity_of(), or if the memory has no room for a call that needs
 // `more_per_item` further bytes.
-Result<Items> split_list(std::string_view text, bool null, std::size_t more_per_item = 0);
+Result<ItemTexts> split_list(std::string_view text, bool null, std::size_t more_per_item = 0);
 
 }  // namespace klock

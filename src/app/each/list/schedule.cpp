@@ -20,26 +20,16 @@ constexpr Duration k_recount_interval = std::chrono::seconds(10);
 constexpr Duration k_longest_recount = std::chrono::seconds(2);
 constexpr Duration k_after_own_item = std::chrono::milliseconds(200);
 
-template <class Range>
-Items first_items(const Range& items, std::size_t most) {
-  return {items.begin(), items.begin() + static_cast<std::ptrdiff_t>(std::min(most, items.size()))};
-}
-
-Tally::State state_after(ItemEnd end) {
-  if (end == ItemEnd::done || end == ItemEnd::skipped) return Tally::State::done;
-  return end == ItemEnd::failed ? Tally::State::failed : Tally::State::left;
-}
-
-std::string_view take_first(std::deque<std::string_view>& items) {
-  const std::string_view first = items.front();
-  items.pop_front();
-  return first;
+ItemState state_after(ItemEnd end) {
+  if (end == ItemEnd::done || end == ItemEnd::skipped) return ItemState::done;
+  if (end == ItemEnd::untried) return ItemState::returning;
+  return end == ItemEnd::failed ? ItemState::failed : ItemState::left;
 }
 
 }  // namespace
 
-Schedule::Schedule(std::span<const std::string_view> items, const ScheduleLimits& limits)
-    : items_(items), limits_(limits), tally_(items), unread_(items), window_(k_least_window) {}
+Schedule::Schedule(std::size_t items, const ScheduleLimits& limits)
+    : size_(items), limits_(limits), tally_(items), window_(k_least_window) {}
 
 Schedule::Step Schedule::next_step(Instant now) const {
   using enum Step::Kind;
@@ -57,7 +47,7 @@ Schedule::Step Schedule::next_step(Instant now) const {
 }
 
 bool Schedule::awaits_marks(Instant now) const {
-  return !unmarked_.empty() && (keeps_order_of_marks() || now >= unmarked_.front().overdue_at);
+  return !succeeded_.empty() && (keeps_order_of_marks() || now >= succeeded_.front().overdue_at);
 }
 
 // With locks ahead, the call asks for more only when half of them are used, so that each request is for many.
@@ -65,7 +55,7 @@ std::size_t Schedule::wanted_locks() const {
   const std::size_t needed = (limits_.parallel - commands_) * limits_.max_args;
   const std::size_t ahead = ahead_.commands() * limits_.max_args;
   if (ready_.size() >= needed + (ahead + 1) / 2) return 0;
-  const std::size_t held = running() + ready_.size() + returning_;
+  const std::size_t held = running() + ready_.size() + returning();
   return std::min({needed + ahead - ready_.size(), limits_.most_holds - std::min(held, limits_.most_holds),
                    most_in_take_});
 }
@@ -81,7 +71,7 @@ Schedule::Step Schedule::next_step_of_work(Instant now) const {
         !has_refilled_ && (request_ == Request::take || (!queue_.empty() && wanted_locks() > 0));
     if (ready_.size() >= limits_.max_args || !gets_more) return {start};
   }
-  Step step = request_ != Request::none || returning_ > 0 ? Step{wait} : next_request(now);
+  Step step = request_ != Request::none || returning() > 0 ? Step{wait} : next_request(now);
   step.until = std::min(step.until, stale_at);
   return step;
 }
@@ -92,13 +82,13 @@ Schedule::Step Schedule::next_request(Instant now) const {
     return now >= time ? Step{kind} : Step{wait, time};
   };
   if (is_halted_) return {has_own_items() ? wait : finish};
-  if (!unread_.empty()) return from(next_request_, read_marks);
-  const bool has_queue = !queue_.empty() || !returned_.empty();
+  if (!has_read_marks()) return from(next_request_, read_marks);
+  const bool has_queue = !queue_.empty() || !given_back_.empty();
   const bool is_blocked = is_stalled_ || (!keeps_order_of_marks() && awaits_marks(now));
   if (has_queue && wanted_locks() > 0 && !is_blocked)
-    return pending_ > 0 && now < pending_until_ ? Step{take} : from(next_request_, inspect);
+    return takeable_ > 0 && now < takeable_until_ ? Step{take} : from(next_request_, inspect);
   // A pause must keep the ready items from starting too.
-  if (!ready_.empty()) return from(std::max(next_request_, pending_until_), inspect);
+  if (!ready_.empty()) return from(std::max(next_request_, takeable_until_), inspect);
   if (has_queue || commands_ == limits_.parallel) return {wait};
   if (passed_over_.empty() || is_last_pass_) return {has_own_items() ? wait : finish};
   if (!has_own_items()) return from(std::min(next_pass_, limit_), next_pass);
@@ -106,9 +96,8 @@ Schedule::Step Schedule::next_request(Instant now) const {
 }
 
 ItemCounts Schedule::counts() const {
-  using State = Tally::State;
-  return {tally_.count(State::done), running(),  tally_.count(State::failed),
-          tally_.count(State::left), done_here_, failed_here_};
+  const std::size_t done = tally_.count(ItemState::done), failed = tally_.count(ItemState::failed);
+  return {done, running(), failed, size_ - done - running() - failed, done_here_, failed_here_};
 }
 
 // This call will not wait for the marks of its failed items.
@@ -119,66 +108,69 @@ std::optional<Estimate> Schedule::estimate() const {
 
 Items Schedule::begin_reading_marks() {
   request_ = Request::read;
-  return first_items(unread_, k_items_per_request);
+  return items_of_request(first_unread_, size_);
 }
 
 void Schedule::on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused) {
   request_ = Request::none;
   for (std::size_t i = 0; i < marked.size(); ++i)
     if (marked[i])
-      tally_.set(unread_[i], Tally::State::done);
+      tally_.set(first_unread_ + i, ItemState::done);
     else if (!refused.contains(i))
-      queue_.push_back(unread_[i]);
-  unread_ = unread_.subspan(marked.size());
+      queue_.push_back(first_unread_ + i);
+  first_unread_ += marked.size();
   if (!has_read_marks()) return;
   plan_recount(now, k_first_recount);
   note_counts(true, now);
 }
 
-void Schedule::requeue_returned() {
-  if (returned_.empty()) return;
-  std::ranges::sort(returned_, is_earlier_item);
-  const auto later = std::ranges::lower_bound(queue_, returned_.back(), is_earlier_item) - queue_.begin();
-  queue_.insert(queue_.begin(), returned_.begin(), returned_.end());
-  const auto middle = queue_.begin() + std::ssize(std::exchange(returned_, {}));
-  std::inplace_merge(queue_.begin(), middle, middle + later, is_earlier_item);
+void Schedule::requeue_given_back() {
+  if (given_back_.empty()) return;
+  std::ranges::sort(given_back_);
+  const auto later = std::ranges::lower_bound(queue_, given_back_.back()) - queue_.begin();
+  queue_.insert(queue_.begin(), given_back_.begin(), given_back_.end());
+  const auto middle = queue_.begin() + std::ssize(std::exchange(given_back_, {}));
+  std::inplace_merge(queue_.begin(), middle, middle + later);
 }
 
 Items Schedule::begin_inspection(Instant now) {
-  requeue_returned();
+  requeue_given_back();
   request_ = Request::read;
   asked_at_ = now;
-  return first_items(queue_, window_);
+  return {queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(std::min(window_, queue_.size()))};
 }
 
 // Nobody waits for a paused lock, so such an item stays among those that are left.
-void Schedule::on_states(const std::vector<ItemState>& states, std::optional<Crowd> crowd, Instant now) {
+void Schedule::on_states(const std::vector<StoredState>& states, std::optional<Crowd> crowd, Instant now) {
   request_ = Request::none;
   inspection_time_ = now - asked_at_;
   Items pending;
-  for (const ItemState state : states) {
-    const std::string_view item = take_first(queue_);
-    if (state == ItemState::pending) pending.push_back(item);
-    if (state == ItemState::running) passed_over_.push_back(item);
-    tally_.set(item, state == ItemState::done ? Tally::State::done : Tally::State::left);
+  for (const StoredState state : states) {
+    const ItemIndex item = queue_.front();
+    queue_.pop_front();
+    if (state == StoredState::pending) pending.push_back(item);
+    if (state == StoredState::running) passed_over_.push_back(item);
+    tally_.set(item, state == StoredState::done ? ItemState::done : ItemState::left);
   }
   queue_.insert(queue_.begin(), pending.begin(), pending.end());
   crowd_ = crowd.value_or(Crowd());
-  is_shared_ = !crowd || crowd->calls > 1;
+  is_shared_ = !crowd || crowd->size > 1;
   const bool is_all_ours = !is_shared_ && !inspects_all_ && is_first_pass_ && pending.size() == states.size();
-  pending_ = !returned_.empty() || returning_ > 0 ? 0 : is_all_ours ? queue_.size() : pending.size();
-  pending_until_ = now + k_inspection_life;
+  takeable_ = is_all_ours ? queue_.size() : pending.size();
+  // Items that are given back come first, and need an inspection of their own.
+  if (returning() > 0 || !given_back_.empty()) takeable_ = 0;
+  takeable_until_ = now + k_inspection_life;
   // The pause counts from the answer, or a slow store would get no rest.
   if (!is_first_pass_) next_pass_ = now + pauses_.next();
   // The window has room for what the other calls do until the next inspection, and for three takes of each.
-  const std::size_t all_locks = crowd_.calls * (limits_.parallel + ahead_.commands()) * limits_.max_args;
+  const std::size_t all_locks = crowd_.size * (limits_.parallel + ahead_.commands()) * limits_.max_args;
   window_ = is_all_ours ? 0
                         : std::clamp(2 * (states.size() - pending.size()) + 3 * all_locks, k_least_window,
                                      k_items_per_request);
   note_end_of_own_items(now);
   // A later pass that has covered every item without a mark is as good as a recount.
-  const bool has_covered_all = !is_first_pass_ && queue_.empty() && tally_.count(Tally::State::failed) == 0 &&
-                               tally_.count(Tally::State::left) == passed_over_.size();
+  const bool has_covered_all = !is_first_pass_ && queue_.empty() && tally_.count(ItemState::failed) == 0 &&
+                               counts().left == passed_over_.size();
   if (has_covered_all) put_off_recount(now);
   note_counts(has_covered_all, now);
 }
@@ -187,35 +179,36 @@ void Schedule::on_states(const std::vector<ItemState>& states, std::optional<Cro
 // If they take locks ahead, the helpers begin at the far end, where they meet no owner.
 std::vector<std::size_t> Schedule::choose_in_crowd(std::size_t count, const Choose& choose) {
   // A call that asked for more than its share of an inspection would keep racing with the others.
-  count = std::min(count, std::max(limits_.parallel, k_items_per_request / (3 * crowd_.calls)));
+  count = std::min(count, std::max(limits_.parallel, k_items_per_request / (3 * crowd_.size)));
   std::vector<std::size_t> own, others;
-  for (std::size_t place = 0; place < pending_; ++place) {
-    const std::size_t position = position_in(items_, queue_[place]);
-    if (position % crowd_.calls == crowd_.rank)
+  for (std::size_t place = 0; place < takeable_; ++place) {
+    const ItemIndex item = queue_[place];
+    if (item % crowd_.size == crowd_.rank)
       own.push_back(place);
-    else if (position / crowd_.calls % crowd_.calls == crowd_.rank)
+    else if (item / crowd_.size % crowd_.size == crowd_.rank)
       others.push_back(place);
   }
-  if (own.size() < 2 * count) pending_until_ = {};
+  if (own.size() < 2 * count) takeable_until_ = {};
   if (ahead_.commands() > 0) std::ranges::reverse(others);
   own.insert(own.end(), others.begin(), others.end());
   own.resize(std::min(own.size(), count));
   if (own.empty()) {
-    own.resize(std::min({count, pending_, (ahead_.commands() + 1) * limits_.max_args}));
-    std::iota(own.begin(), own.end(), choose(pending_ - own.size() + 1));
+    own.resize(std::min({count, takeable_, (ahead_.commands() + 1) * limits_.max_args}));
+    std::iota(own.begin(), own.end(), choose(takeable_ - own.size() + 1));
   }
   std::ranges::sort(own);
   return own;
 }
 
 Items Schedule::begin_take(const Choose& choose, Instant now) {
-  std::vector<std::size_t> places(std::min(wanted_locks(), pending_));
+  std::vector<std::size_t> places(std::min(wanted_locks(), takeable_));
   std::iota(places.begin(), places.end(), 0);
-  if (has_lost_race_ && crowd_.calls > 1) places = choose_in_crowd(places.size(), choose);
-  for (const std::size_t place : places) asked_.push_back(std::exchange(queue_[place], {}));
+  if (has_lost_race_ && crowd_.size > 1) places = choose_in_crowd(places.size(), choose);
+  for (const std::size_t place : places) tally_.set(asked_.emplace_back(queue_[place]), ItemState::taken);
+  const auto is_taken = [this](ItemIndex item) { return tally_.state_of(item) == ItemState::taken; };
   const auto end = queue_.begin() + static_cast<std::ptrdiff_t>(places.back() + 1);
-  queue_.erase(std::remove(queue_.begin(), end, std::string_view()), end);
-  pending_ -= places.size();
+  queue_.erase(std::remove_if(queue_.begin(), end, is_taken), end);
+  takeable_ -= places.size();
   held_with_take_ = commands_ + (ready_.size() + places.size()) / limits_.max_args;
   request_ = Request::take;
   asked_at_ = now;
@@ -234,10 +227,10 @@ void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant
     if (ends[i]) end_turn(items[i], *ends[i], now);
 }
 
-Items Schedule::start(const std::function<bool(std::string_view)>& fits) {
+Items Schedule::start(const std::function<bool(ItemIndex)>& fits) {
   Items items;
   while (!ready_.empty() && items.size() < limits_.max_args && (fits(ready_.front().item) || items.empty())) {
-    tally_.set(items.emplace_back(ready_.front().item), Tally::State::running);
+    tally_.set(items.emplace_back(ready_.front().item), ItemState::running);
     ready_.pop_front();
   }
   ++commands_;
@@ -250,23 +243,24 @@ void Schedule::on_command_end(std::optional<Duration> took) {
   if (took) ahead_.on_command_end(*took);
 }
 
-void Schedule::on_success(std::string_view item, Instant now) {
-  unmarked_.push_back({item, now, limits_.flushes ? k_never : now + k_longest_without_mark});
+void Schedule::on_success(ItemIndex item, Instant now) {
+  tally_.set(item, ItemState::succeeded);
+  succeeded_.push_back({item, now, limits_.flushes ? k_never : now + k_longest_without_mark});
   if (limits_.flushes) ++unflushed_;
 }
 
 Items Schedule::give_back() {
   Items items;
-  for (const TimedItem& one : std::exchange(ready_, {})) items.push_back(one.item);
-  returning_ += items.size();
+  for (const TimedItem& one : std::exchange(ready_, {}))
+    tally_.set(items.emplace_back(one.item), ItemState::returning);
   ahead_.fall_back();
   return items;
 }
 
-void Schedule::on_returned(std::string_view item) {
-  --returning_;
-  returned_.push_back(item);
-  pending_ = 0;
+void Schedule::on_returned(ItemIndex item) {
+  tally_.set(item, ItemState::left);
+  given_back_.push_back(item);
+  takeable_ = 0;
 }
 
 void Schedule::begin_flush(Instant now) {
@@ -277,17 +271,17 @@ void Schedule::begin_flush(Instant now) {
 
 void Schedule::on_flushed(Instant now) {
   is_flushing_ = false;
-  for (std::size_t i = 0; i + unflushed_ < unmarked_.size(); ++i)
-    unmarked_[i].overdue_at = std::min(unmarked_[i].overdue_at, now + k_longest_without_mark);
+  for (std::size_t i = 0; i + unflushed_ < succeeded_.size(); ++i)
+    succeeded_[i].overdue_at = std::min(succeeded_[i].overdue_at, now + k_longest_without_mark);
 }
 
 void Schedule::next_pass(Instant now) {
-  std::ranges::sort(passed_over_, is_earlier_item);
+  std::ranges::sort(passed_over_);
   queue_.assign(passed_over_.begin(), passed_over_.end());
   passed_over_.clear();
   is_first_pass_ = false;
   is_last_pass_ = !has_own_items() && now >= limit_;
-  pending_ = 0;
+  takeable_ = 0;
   window_ = std::max(window_, k_least_window);
 }
 
@@ -319,24 +313,23 @@ void Schedule::plan_recount(Instant time, Duration pause) {
   next_recount_ = time + pause;
 }
 
-void Schedule::on_end(std::string_view item, ItemEnd end, Instant now) {
+void Schedule::on_end(ItemIndex item, ItemEnd end, Instant now) {
   end_turn(item, end, now);
-  while (!unmarked_.empty() && tally_.state_of(unmarked_.front().item) != Tally::State::running)
-    unmarked_.pop_front();
+  while (!succeeded_.empty() && tally_.state_of(succeeded_.front().item) != ItemState::succeeded)
+    succeeded_.pop_front();
 }
 
-void Schedule::end_turn(std::string_view item, ItemEnd end, Instant now) {
+void Schedule::end_turn(ItemIndex item, ItemEnd end, Instant now) {
   tally_.set(item, state_after(end));
   if (end == ItemEnd::done) ++done_here_;
   if (end == ItemEnd::failed) ++failed_here_;
   if (has_most_failures()) halt();
   if (end == ItemEnd::busy) passed_over_.push_back(item);
-  if (end == ItemEnd::untried) ++returning_;
   const bool is_lost_race = end == ItemEnd::skipped || end == ItemEnd::busy;
   const bool is_in_vain = is_lost_race || end == ItemEnd::paused || end == ItemEnd::untried;
   has_lost_race_ |= is_lost_race;
   if (is_in_vain) {
-    pending_ = 0;
+    takeable_ = 0;
     window_ = std::max(window_, k_least_window);
   }
   // The others may have finished during a long pause between two passes.
@@ -345,25 +338,25 @@ void Schedule::end_turn(std::string_view item, ItemEnd end, Instant now) {
   if (!is_in_vain && now >= earliest_recount_)
     next_recount_ = std::min(next_recount_, now + k_after_own_item);
   // The wait for the flush would distort the rate.
-  const bool is_done_here = end == ItemEnd::done && !unmarked_.empty();
-  if (is_done_here) mark_delay_ = now - unmarked_.front().since;
-  note_counts(!is_shared_ && is_done_here, is_done_here ? unmarked_.front().since : now);
+  const bool is_done_here = end == ItemEnd::done && !succeeded_.empty();
+  if (is_done_here) mark_delay_ = now - succeeded_.front().since;
+  note_counts(!is_shared_ && is_done_here, is_done_here ? succeeded_.front().since : now);
 }
 
 // Between two recounts, a call that is not alone misses most of the others' marks.
 void Schedule::note_counts(bool are_complete, Instant now) {
-  pace_.note(tally_.count(Tally::State::done), now);
-  if (are_complete) pace_.confirm(crowd_.calls * limits_.parallel * limits_.max_args);
+  pace_.note(tally_.count(ItemState::done), now);
+  if (are_complete) pace_.confirm(crowd_.size * limits_.parallel * limits_.max_args);
 }
 
 void Schedule::note_end_of_own_items(Instant now) {
-  if (limits_.patience && queue_.empty() && returned_.empty() && asked_.empty() && !has_own_items())
+  if (limits_.patience && queue_.empty() && given_back_.empty() && asked_.empty() && !has_own_items())
     limit_ = std::min(limit_, now + *limits_.patience);
 }
 
 void Schedule::put_off_requests(Instant until) {
   next_request_ = until;
-  pending_ = 0;
+  takeable_ = 0;
 }
 
 void Schedule::halt() {

@@ -15,25 +15,6 @@
 
 namespace klock {
 
-enum class ItemState { pending, running, paused, done };
-
-// How the turn of an item has ended. `skipped`: another call has done it. `untried`: the item has not
-// started, and gets another turn. `refused`: another state directory has its mark, so the item is left. The
-// last three are about the file of --changed, and leave the item: the file is `changed` or `missing` before
-// the command, or `rewritten` during a command that has succeeded.
-enum class ItemEnd : char {
-  done,
-  failed,
-  skipped,
-  busy,
-  paused,
-  untried,
-  refused,
-  changed,
-  missing,
-  rewritten
-};
-
 struct ItemCounts {
   std::size_t done = 0;     // by any call
   std::size_t running = 0;  // in this call
@@ -57,7 +38,7 @@ struct ScheduleLimits {
 
 // The calls that are at work, including this one.
 struct Crowd {
-  std::size_t calls = 1;
+  std::size_t size = 1;
   std::size_t rank = 0;  // of this call, in an order that all calls know
 };
 
@@ -91,14 +72,13 @@ class Schedule {
   // Returns a random number below its argument.
   using Choose = std::function<std::uint64_t(std::uint64_t)>;
 
-  // `items` must outlive the schedule.
-  Schedule(std::span<const std::string_view> items, const ScheduleLimits& limits);
+  Schedule(std::size_t items, const ScheduleLimits& limits);
 
   Step next_step(Instant now) const;
   ItemCounts counts() const;
-  bool is_done(std::string_view item) const { return tally_.state_of(item) == Tally::State::done; }
-  std::optional<Estimate> estimate() const;                // in boot_ms()
-  bool has_read_marks() const { return unread_.empty(); }  // of all items
+  bool is_done(ItemIndex item) const { return tally_.state_of(item) == ItemState::done; }
+  std::optional<Estimate> estimate() const;                       // in boot_ms()
+  bool has_read_marks() const { return first_unread_ == size_; }  // of all items
   bool has_most_failures() const { return limits_.most_failures && failed_here_ >= *limits_.most_failures; }
   bool is_first_pass() const { return is_first_pass_; }
   bool waits_for_others() const { return !is_first_pass_ && !has_own_items(); }
@@ -110,7 +90,7 @@ class Schedule {
   void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
   Items begin_inspection(Instant now);  // may be empty, as it also looks for a pause
   // `crowd` is nullopt if this call may not see the others.
-  void on_states(const std::vector<ItemState>& states, std::optional<Crowd> crowd, Instant now);
+  void on_states(const std::vector<StoredState>& states, std::optional<Crowd> crowd, Instant now);
   Items begin_take(const Choose& choose, Instant now);
   // Says why each item is not ready, or nullopt. An item that is `untried` needs on_returned().
   void on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant now);
@@ -119,14 +99,14 @@ class Schedule {
   void on_failed_request() { request_ = Request::none; }
 
   // The items of the next command: as many as `fits` accepts one after the other, and at least one.
-  Items start(const std::function<bool(std::string_view)>& fits);
+  Items start(const std::function<bool(ItemIndex)>& fits);
   void on_command_end(std::optional<Duration> took);  // nullopt: it has not started
   // Each item of start() needs on_end(), and before that on_success() if it is to get a mark. An item that is
   // `untried` then needs on_returned().
-  void on_success(std::string_view item, Instant now);
-  void on_end(std::string_view item, ItemEnd end, Instant now);
-  Items give_back();                        // each of these needs on_returned()
-  void on_returned(std::string_view item);  // the store has its lock back
+  void on_success(ItemIndex item, Instant now);
+  void on_end(ItemIndex item, ItemEnd end, Instant now);
+  Items give_back();                 // each of these needs on_returned()
+  void on_returned(ItemIndex item);  // the store has its lock back
   // A flush is for the items that have succeeded since the last one began.
   void begin_flush(Instant now);
   void on_flushed(Instant now);
@@ -151,45 +131,48 @@ class Schedule {
  private:
   enum class Request { none, read, take };
   struct TimedItem {
-    std::string_view item;
+    ItemIndex item;
     Instant since;
     Instant overdue_at = k_never;  // of its mark
   };
 
-  std::size_t running() const { return tally_.count(Tally::State::running); }
-  bool has_own_items() const { return running() + ready_.size() + returning_ > 0; }
+  std::size_t running() const {
+    return tally_.count(ItemState::running) + tally_.count(ItemState::succeeded);
+  }
+  std::size_t returning() const { return tally_.count(ItemState::returning); }
+  bool has_own_items() const { return running() + ready_.size() + returning() > 0; }
   bool keeps_order_of_marks() const { return limits_.most_failures && limits_.parallel == 1; }
   bool awaits_marks(Instant now) const;
   std::size_t wanted_locks() const;
   Step next_step_of_work(Instant now) const;
   Step next_request(Instant now) const;
   std::vector<std::size_t> choose_in_crowd(std::size_t count, const Choose& choose);
-  void requeue_returned();
-  void end_turn(std::string_view item, ItemEnd end, Instant now);
+  void requeue_given_back();
+  void end_turn(ItemIndex item, ItemEnd end, Instant now);
   void note_end_of_own_items(Instant now);
   void plan_recount(Instant time, Duration pause);
   void note_counts(bool are_complete, Instant now);
 
-  const std::span<const std::string_view> items_;
+  const std::size_t size_;
   const ScheduleLimits limits_;
   Tally tally_;
   Pace pace_;
   Lookahead ahead_{limits_.parallel};
-  std::span<const std::string_view> unread_;
-  std::deque<std::string_view> queue_;  // the rest of this pass
+  ItemIndex first_unread_ = 0;
+  std::deque<ItemIndex> queue_;  // the rest of this pass
   Items passed_over_;
   Items asked_;                     // by the take that is under way
   std::size_t held_with_take_ = 0;  // for so many commands the call has wanted locks
   std::size_t most_in_take_ = k_items_per_request;
   std::deque<TimedItem> ready_;
-  std::deque<TimedItem> unmarked_;  // the oldest still has no mark
-  Items returned_;                  // not yet in `queue_` again
-  std::size_t commands_ = 0, returning_ = 0, unflushed_ = 0;
+  std::deque<TimedItem> succeeded_;  // the oldest still has no mark
+  Items given_back_;                 // left, but not yet in `queue_` again
+  std::size_t commands_ = 0, unflushed_ = 0;
   std::size_t done_here_ = 0, failed_here_ = 0;
   Crowd crowd_;
-  std::size_t pending_ = 0;  // so many at the front of `queue_` were found pending
-  Instant pending_until_{};  // after this time they are inspected again
-  std::size_t window_;       // how many items the next inspection covers
+  std::size_t takeable_ = 0;  // so many at the front of `queue_` need no inspection before a take
+  Instant takeable_until_{};
+  std::size_t window_;  // how many items the next inspection covers
   Request request_ = Request::none;
   Instant asked_at_{};
   Duration inspection_time_{};

@@ -2,67 +2,62 @@
 #include "app/each/list/tally.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <optional>
 
 namespace klock {
 
-Tally::Tally(std::span<const std::string_view> items) : items_(items), states_(items.size(), State::left) {
-  counts_.at(static_cast<std::size_t>(State::left)) = items.size();
+Items items_of_request(ItemIndex first, std::size_t size) {
+  Items items(std::min(size - first, k_items_per_request));
+  std::iota(items.begin(), items.end(), first);
+  return items;
 }
 
-// The mark of a running item is our own.
-bool Tally::lacks_mark(std::size_t position) const {
-  return states_[position] == State::left || states_[position] == State::failed;
+Tally::Tally(std::size_t items) : states_(items, ItemState::left) {
+  counts_.at(static_cast<std::size_t>(ItemState::left)) = items;
 }
 
-void Tally::set(std::string_view item, State state) {
-  const std::size_t position = position_in(items_, item);
-  if (state == State::running) last_start_ = position;
-  set_at(position, state);
+// The mark of any other item is our own.
+bool Tally::lacks_mark(ItemIndex item) const {
+  return states_[item] == ItemState::left || states_[item] == ItemState::failed;
 }
 
-void Tally::set_at(std::size_t position, State state) {
-  --counts_.at(static_cast<std::size_t>(states_[position]));
+void Tally::set(ItemIndex item, ItemState state) {
+  if (state == ItemState::running) last_start_ = item;
+  --counts_.at(static_cast<std::size_t>(states_[item]));
   ++counts_.at(static_cast<std::size_t>(state));
-  states_[position] = state;
+  states_[item] = state;
 }
 
 // Half of the first request is for the items that were still running when the front passed them.
 void Tally::begin_recount(Instant limit) {
   limit_ = limit;
-  std::size_t position = front_;
-  for (std::size_t behind = 0; position > 0 && behind < k_items_per_request / 2;)
-    if (lacks_mark(--position)) ++behind;
-  begin(Part::front, position);
+  ItemIndex item = front_;
+  for (std::size_t behind = 0; item > 0 && behind < k_items_per_request / 2;)
+    if (lacks_mark(--item)) ++behind;
+  begin(Part::front, item);
 }
 
 void Tally::begin_full_recount() {
   begin(Part::all, 0);
 }
 
-void Tally::begin(Part part, std::size_t position) {
+void Tally::begin(Part part, ItemIndex item) {
   part_ = part;
   has_found_front_ = false;
-  was_asked_.assign(items_.size(), false);
-  ask_from(position);
+  was_asked_.assign(states_.size(), false);
+  ask_from(item);
 }
 
 // The search goes on from the end of the list to its start.
-void Tally::ask_from(std::size_t position) {
+void Tally::ask_from(ItemIndex item) {
   asked_.clear();
-  for (std::size_t seen = 0; seen < items_.size() && asked_.size() < k_items_per_request;
-       ++seen, ++position) {
-    if (position == items_.size()) position = 0;
-    if (!lacks_mark(position) || was_asked_[position]) continue;
-    was_asked_[position] = true;
-    asked_.push_back(position);
+  for (std::size_t seen = 0; seen < states_.size() && asked_.size() < k_items_per_request; ++seen, ++item) {
+    if (item == states_.size()) item = 0;
+    if (!lacks_mark(item) || was_asked_[item]) continue;
+    was_asked_[item] = true;
+    asked_.push_back(item);
   }
-}
-
-Items Tally::items_to_recount() const {
-  Items items;
-  for (const std::size_t position : asked_) items.push_back(items_[position]);
-  return items;
 }
 
 void Tally::on_recount(const std::vector<bool>& marked, Instant now) {
@@ -70,7 +65,7 @@ void Tally::on_recount(const std::vector<bool>& marked, Instant now) {
   std::optional<std::size_t> found;
   for (std::size_t i = 0; i < asked_.size(); ++i)
     if (marked[i] && lacks_mark(asked_[i])) {
-      set_at(asked_[i], State::done);
+      set(asked_[i], ItemState::done);
       found = asked_[i];
     }
   if (found && (part_ == Part::front || !has_found_front_)) front_ = *found + 1;

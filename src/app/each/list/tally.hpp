@@ -3,16 +3,17 @@
 // work. A Tally reads no clock and no store, and has no say in which items start.
 #pragma once
 
-#include "app/each/list/item_list.hpp"
+#include "app/each/list/item_state.hpp"
 #include "util/clock.hpp"
 
 #include <array>
-#include <span>
 
 namespace klock {
 
 // How many items one request to the store is about at most.
 inline constexpr std::size_t k_items_per_request = 1000;
+// The items of one request from `first` on, in a list of `size` items.
+Items items_of_request(ItemIndex first, std::size_t size);
 
 // A *recount* reads the marks of items that are left or have failed, in two parts. The first part begins a
 // little before the *front*, the place where marks have last appeared, because calls with the same list work
@@ -20,15 +21,11 @@ inline constexpr std::size_t k_items_per_request = 1000;
 // on for as long as its requests find marks.
 class Tally {
  public:
-  enum class State : unsigned char { left, running, failed, done };
+  explicit Tally(std::size_t items);  // all begin as left
 
-  // `items` must outlive the tally. All items begin as left.
-  explicit Tally(std::span<const std::string_view> items);
-
-  // Precondition of these two: `item` is an element of the list, and not a copy of its text.
-  State state_of(std::string_view item) const { return states_[position_in(items_, item)]; }
-  void set(std::string_view item, State state);
-  std::size_t count(State state) const { return counts_.at(static_cast<std::size_t>(state)); }
+  ItemState state_of(ItemIndex item) const { return states_[item]; }
+  void set(ItemIndex item, ItemState state);
+  std::size_t count(ItemState state) const { return counts_.at(static_cast<std::size_t>(state)); }
 
   // From `limit` on, neither part goes on after a find. Otherwise calls with shuffled lists, whose marks
   // appear everywhere, would do nothing but read.
@@ -36,25 +33,21 @@ class Tally {
   void begin_full_recount();  // reads every item that is left or has failed
   void end_recount() { asked_.clear(); }
   bool is_recounting() const { return !asked_.empty(); }
-  Items items_to_recount() const;
+  const Items& items_to_recount() const { return asked_; }
   // `marked` has one element for each of items_to_recount().
   void on_recount(const std::vector<bool>& marked, Instant now);
 
  private:
   enum class Part { front, turn, all };
 
-  bool lacks_mark(std::size_t position) const;
-  void set_at(std::size_t position, State state);
-  void begin(Part part, std::size_t position);
-  void ask_from(std::size_t position);
+  bool lacks_mark(ItemIndex item) const;
+  void begin(Part part, ItemIndex item);
+  void ask_from(ItemIndex item);
 
-  const std::span<const std::string_view> items_;
-  std::vector<State> states_;
-  std::array<std::size_t, 4> counts_{};
-  // These are positions in the list.
-  std::size_t front_ = 0, turn_ = 0;
-  std::size_t last_start_ = 0;
-  std::vector<std::size_t> asked_;  // by the next request
+  std::vector<ItemState> states_;
+  std::array<std::size_t, static_cast<std::size_t>(ItemState::done) + 1> counts_{};
+  ItemIndex front_ = 0, turn_ = 0, last_start_ = 0;
+  Items asked_;  // by the next request
 
   // These are about the present recount.
   std::vector<bool> was_asked_;

@@ -147,7 +147,7 @@ Result<ReleaseResult> KernelHold::release(const HoldEnd& end, Instant deadline, 
   if (end.write_marker && claim.once) {
     KLOCK_TRY(renewal, check_files());
     if (std::holds_alternative<Renewed>(renewal))
-      marker = local_->markers.put(claim.lock.key, *claim.once, claim.who, end.note, claim.in_series);
+      marker = local_->markers.put(claim.lock.key, *claim.once, claim.who, end.note, claim.is_item);
   }
   ReleaseResult result = end_hold();
   result.marker = std::move(marker);

@@ -304,7 +304,7 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
 }
 
 Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  if (auto answer = announced_answer(deadline, interrupt)) return *std::move(answer);
+  if (auto answer = queued_answer(deadline, interrupt)) return *std::move(answer);
   if (call.logs && !event_buffer_ && route_->splits_keys()) {
     event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys, idle_);
     event_buffer_->connect_meanwhile();
@@ -316,21 +316,20 @@ Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt inter
   return answer;
 }
 
-void Client::announce(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call,
-                      std::size_t replicas) {
+void Client::queue(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call, std::size_t replicas) {
   give_back_connection();
   pipeline_ = std::move(pipeline);
-  pipeline_->add(announced_ = std::make_shared<AnnouncedCall>(call, replicas));
+  pipeline_->add(queued_ = std::make_shared<QueuedCall>(call, replicas));
 }
 
-std::optional<Io<Reply>> Client::announced_answer(Instant deadline, Interrupt interrupt) {
-  const auto announced = std::exchange(announced_, {});
-  if (announced) pipeline_->run(deadline, interrupt);
-  was_pipelined_ = announced && announced->answer;
+std::optional<Io<Reply>> Client::queued_answer(Instant deadline, Interrupt interrupt) {
+  const auto queued = std::exchange(queued_, {});
+  if (queued) pipeline_->run(deadline, interrupt);
+  was_pipelined_ = queued && queued->answer;
   if (!was_pipelined_) return std::nullopt;
-  sent_at_ = announced->sent_at;
-  sent_again_ = announced->sent_again;
-  return std::move(announced->answer);
+  sent_at_ = queued->sent_at;
+  sent_again_ = queued->sent_again;
+  return std::move(queued->answer);
 }
 
 Io<void> Client::send_all(std::span<const ScriptCall* const> calls, Instant deadline, Interrupt interrupt) {
@@ -396,7 +395,7 @@ void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt
 }
 
 Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
-  if (auto answer = announced_answer(deadline, interrupt)) return *std::move(answer);
+  if (auto answer = queued_answer(deadline, interrupt)) return *std::move(answer);
   begun_.reset();
   call.must_run = true;
   may_examine_hang_up_ = false;  // a release needs its time for further tries

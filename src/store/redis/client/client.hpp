@@ -20,7 +20,7 @@ namespace klock::redis {
 
 class ClusterEventBuffer;
 class ScriptPipeline;
-struct AnnouncedCall;
+struct QueuedCall;
 
 // A script with its keys and arguments. The views must stay valid until the call has returned.
 struct ScriptCall {
@@ -89,7 +89,7 @@ class Client {
   Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
   // Leaves the script to `pipeline`. The next call() or call_in_order() must be for the same script, and
   // takes its answer from there. From then on the client keeps no connection between two calls.
-  void announce(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call, std::size_t replicas = 0);
+  void queue(std::shared_ptr<ScriptPipeline> pipeline, const ScriptCall& call, std::size_t replicas = 0);
   // Whether the last answer has come from the pipeline.
   bool was_pipelined() const { return was_pipelined_; }
 
@@ -166,7 +166,7 @@ class Client {
 
   bool owes_reply() const { return connection_ != nullptr && connection_->owes_reply(); }
   Io<Reply> exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt);
-  std::optional<Io<Reply>> announced_answer(Instant deadline, Interrupt interrupt);
+  std::optional<Io<Reply>> queued_answer(Instant deadline, Interrupt interrupt);
   Io<void> send_all(std::span<const ScriptCall* const> calls, Instant deadline, Interrupt interrupt);
   Io<std::vector<Io<Reply>>> exchange_all(std::span<const ScriptCall* const> calls, Instant deadline,
                                           Interrupt interrupt);
@@ -202,7 +202,7 @@ class Client {
   // that answer instead of sending. Set by begin(), and when we keep waiting for a silent server.
   std::optional<Io<void>> begun_;
   std::shared_ptr<ScriptPipeline> pipeline_;
-  std::shared_ptr<AnnouncedCall> announced_;
+  std::shared_ptr<QueuedCall> queued_;
   bool was_pipelined_ = false;
   Instant sent_at_{};
   bool sent_again_ = false;

@@ -13,7 +13,7 @@ constexpr std::chrono::milliseconds k_time_for_replicas(1000);
 
 }  // namespace
 
-AnnouncedCall::AnnouncedCall(const ScriptCall& original, std::size_t wanted_replicas)
+QueuedCall::QueuedCall(const ScriptCall& original, std::size_t wanted_replicas)
     : call(original), replicas(wanted_replicas) {
   words.reserve(call.keys.size() + call.common_keys.size() + call.arguments.size());
   for (auto* const views : {&call.keys, &call.common_keys, &call.arguments})
@@ -27,9 +27,9 @@ Client& ScriptPipeline::client_for(const std::string& server, std::string_view k
 void ScriptPipeline::run(Instant deadline, Interrupt interrupt) {
   const SoleUse use(user_);
   const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
-  for (int pass = 0; pass < k_pipeline_passes && !announced_.empty(); ++pass) {
+  for (int pass = 0; pass < k_pipeline_passes && !queued_.empty(); ++pass) {
     std::map<Client*, Calls> by_client;
-    for (auto& one : std::exchange(announced_, {})) {
+    for (auto& one : std::exchange(queued_, {})) {
       const std::string_view key = one->call.keys.front();
       by_client[&client_for(is_cluster ? server_of_slot_[slot_of(key)] : "", key)].push_back(std::move(one));
     }
@@ -40,10 +40,10 @@ void ScriptPipeline::run(Instant deadline, Interrupt interrupt) {
       run_on(*client, calls, now + (deadline - now) / left--, interrupt);
     }
   }
-  announced_.clear();
+  queued_.clear();
 }
 
-// Announces those calls anew that belong to another server.
+// Queues those calls anew that belong to another server.
 void ScriptPipeline::run_on(Client& client, const Calls& calls, Instant deadline, Interrupt interrupt) {
   std::vector<const ScriptCall*> scripts;
   std::size_t replicas = 0;
@@ -59,7 +59,7 @@ void ScriptPipeline::run_on(Client& client, const Calls& calls, Instant deadline
           : 0;
   client.finish_calls(interrupt);
   for (std::size_t i = 0; i < calls.size(); ++i) {
-    AnnouncedCall& one = *calls[i];
+    QueuedCall& one = *calls[i];
     one.sent_at = begun;
     one.sent_again |= client.sent_again();
     if (!answers) {
@@ -69,7 +69,7 @@ void ScriptPipeline::run_on(Client& client, const Calls& calls, Instant deadline
     } else if (const Fault& fault = answer.error(); fault.cause == Cause::moved) {
       const std::string_view key = one.call.keys.front();
       if (client_for(server_of_slot_[slot_of(key)] = fault.server, key).turn_to(fault))
-        announced_.push_back(calls[i]);
+        queued_.push_back(calls[i]);
     }
   }
 }

@@ -12,8 +12,8 @@
 namespace klock::redis {
 
 // A script that waits in a pipeline, and then its answer.
-struct AnnouncedCall {
-  AnnouncedCall(const ScriptCall& original, std::size_t wanted_replicas);
+struct QueuedCall {
+  QueuedCall(const ScriptCall& original, std::size_t wanted_replicas);
 
   std::vector<std::string> words;  // what the views of `call` refer to
   ScriptCall call;
@@ -30,15 +30,15 @@ class ScriptPipeline {
   ScriptPipeline(Topology topology, std::optional<RoleCheck> check, IdleConnections idle)
       : topology_(std::move(topology)), check_(std::move(check)), idle_(std::move(idle)) {}
 
-  void add(std::shared_ptr<AnnouncedCall> call) {
+  void add(std::shared_ptr<QueuedCall> call) {
     const SoleUse use(user_);
-    announced_.push_back(std::move(call));
+    queued_.push_back(std::move(call));
   }
   // Runs the scripts that were added since the last call. Returns by the deadline; see Client.
   void run(Instant deadline, Interrupt interrupt);
 
  private:
-  using Calls = std::vector<std::shared_ptr<AnnouncedCall>>;
+  using Calls = std::vector<std::shared_ptr<QueuedCall>>;
 
   Client& client_for(const std::string& server, std::string_view key);
   void run_on(Client& client, const Calls& calls, Instant deadline, Interrupt interrupt);
@@ -47,7 +47,7 @@ class ScriptPipeline {
   const std::optional<RoleCheck> check_;
   const IdleConnections idle_;
   SoleUse::Owner user_;
-  Calls announced_;
+  Calls queued_;
   // On a Cluster the servers' redirections fill these in, which needs no right. "" is the first server.
   std::map<std::uint16_t, std::string> server_of_slot_;
   std::map<std::string, Client> clients_;

@@ -18,7 +18,7 @@
 local token, ttl, how, number = Arg.token, tonumber(Arg.ttl), Arg.how, tonumber(Arg.number)
 local mode, life, details = Arg.mode, tonumber(Arg.waiter_life), Arg.details
 results[token], jobs[token] = '', Arg.job
-if Arg.in_series == Flag.yes then scopes.acquired = 'count ' end
+if Arg.is_item == Flag.yes then scopes.acquired = 'count ' end
 local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
 if how == How.unprobed then
@@ -185,7 +185,7 @@ end
 
 -- Logs the event `what` for a claim that ends without the lock, and leaves the queue.
 local function log_no_lock(what, reason)
-  if Arg.in_series == Flag.yes then return end
+  if Arg.is_item == Flag.yes then return end
   local waiter = waiter_of(token)
   log(what, token, {mode = mode, details = details}, {'waited', text(waiter and now - waiter.since or 0), reason and 'reason', reason})
   leave_queue(token)

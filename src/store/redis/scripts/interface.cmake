@@ -68,7 +68,7 @@ klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire
     passes_queue  # Flag: see Claim::passes_queue
     downgrades    # Flag: see Claim::downgrades
     changes_mode  # Flag: see Claim::changes_mode
-    in_series     # Flag: see Claim::in_series
+    is_item     # Flag: see Claim::is_item
     allows_eviction  # Flag: see RedisUrl::allows_eviction
   LIST
     ancestors     # the tokens of our ancestors' holds
@@ -110,7 +110,7 @@ klock_script(release Release ${lock_parts} FAST_PATH short_release
     sent_at      # when this release was sent; see revoke_releases() in common.lua
     job          # as for acquire, but for the end
     job_start    # as `job` for renew
-    in_series    # Flag: see Claim::in_series
+    is_item    # Flag: see Claim::is_item
     is_quiet     # Flag: see HoldEnd::is_quiet
 )
 

@@ -71,7 +71,7 @@ local is_forced = request and not is_release(request)
 local function log_it(waiter)
   if Arg.is_quiet == Flag.yes and not is_forced then
     scopes.released = 'count '
-  elseif Arg.in_series == Flag.yes and holder and not ancestor then
+  elseif Arg.is_item == Flag.yes and holder and not ancestor then
     scopes.acquired = 'log '
     log('acquired', token, holder, {'waited', '0', 'at', text(holder.since)})
   end

@@ -57,7 +57,7 @@ if type(added) == 'number' and redis.pcall('PEXPIRE', INDEX, ttl, 'NX') == 0 the
   redis.pcall('PEXPIRE', INDEX, ttl, 'GT')
 end
 local waited_text = since and text(waited) or '0'
-if Arg.in_series == Flag.no and
+if Arg.is_item == Flag.no and
    not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', Keep.events, '*', 'event', 'acquired', 'key', K, 'id', id,
                    'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl) then
   redis.pcall('XADD', EVENTS, '*', 'event', 'acquired', 'key', K, 'id', id,

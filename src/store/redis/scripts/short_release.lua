@@ -3,7 +3,7 @@
 -- waiter, if there is one, must want the lock exclusively and be listening. `break` leaves every other case
 -- to release.lua, before anything is written.
 local token = Arg.token
-if not STATS or Arg.whose ~= Whose.own or Arg.in_series ~= Arg.is_quiet or Arg.min_hold ~= '0' then break end
+if not STATS or Arg.whose ~= Whose.own or Arg.is_item ~= Arg.is_quiet or Arg.min_hold ~= '0' then break end
 if Arg.if_gone ~= IfGone.report and Arg.if_gone ~= IfGone.reclaim then break end
 if Arg.event == '' or Arg.event == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)

@@ -29,12 +29,7 @@ class FallbackSession final : public Hold {
 
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
-  void announce_check(Extend extend) override {
-    if (!plain_) scripted_.announce_check(extend);
-  }
-  void announce_release(const HoldEnd& end) override {
-    if (!plain_) scripted_.announce_release(end);
-  }
+  Pipelined* pipelined() override { return plain_ ? nullptr : scripted_.pipelined(); }
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
 

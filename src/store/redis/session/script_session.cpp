@@ -98,7 +98,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .passes_queue = flag(claim_.passes_queue && !claim_.downgrades),
                                    .downgrades = flag(claim_.downgrades),
                                    .changes_mode = flag(claim_.changes_mode),
-                                   .in_series = flag(claim_.in_series),
+                                   .is_item = flag(claim_.is_item),
                                    .allows_eviction = flag(allows_eviction_),
                                    .ancestors = ancestors};
   const bool skips = claim_.once && !claim_.once->replaces;
@@ -113,8 +113,8 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
 
 void ScriptSession::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
   begun_ = enqueue ? How::enqueue : How::no_wait;
-  if (claim_.in_series && pipeline_)
-    client_.announce(pipeline_, acquire_call(*begun_), claim_.wait_replicas);
+  if (claim_.is_item && pipeline_)
+    client_.queue(pipeline_, acquire_call(*begun_), claim_.wait_replicas);
   else
     client_.begin(acquire_call(*begun_), deadline, interrupt);
 }
@@ -313,7 +313,7 @@ std::string_view ScriptSession::if_gone() const {
 ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
   // The guard of a dead call cannot tell a lost hold from one that the call has released, or has never got.
-  const bool is_inherited = claim_.is_pipelined && !tried_;
+  const bool is_inherited = pipeline_ && !tried_;
   const scripts::Renew arguments{.token = token_,
                                  .ttl = ttl,
                                  .fence = fence_,
@@ -334,9 +334,8 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_
   return call;
 }
 
-void ScriptSession::announce_check(Extend extend) {
-  if (pipeline_)
-    client_.announce(pipeline_, renew_call(extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only));
+void ScriptSession::queue_check(Extend extend) {
+  client_.queue(pipeline_, renew_call(extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only));
 }
 
 Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
@@ -387,23 +386,22 @@ auto ScriptSession::with_release_call(const HoldEnd& end, Instant begun, const U
                                    .sent_at = sent,
                                    .job = job,
                                    .job_start = if_gone() != IfGone::report ? job_start_ : std::string_view(),
-                                   .in_series = flag(claim_.in_series),
+                                   .is_item = flag(claim_.is_item),
                                    .is_quiet = flag(end.is_quiet)};
   ScriptCall call = script_call(arguments, keys_.own(once_key_), keys_.common());
   if (claim_.job && end.kind == EventKind::released) call.time_to_log = claim_.job->time_to_record;
   return use(call);
 }
 
-void ScriptSession::announce_release(const HoldEnd& end) {
-  if (!pipeline_) return;
-  release_announced_ = BootClock::now();
-  with_release_call(end, *release_announced_,
-                    [this](const ScriptCall& call) { client_.announce(pipeline_, call); });
+void ScriptSession::queue_release(const HoldEnd& end) {
+  release_queued_ = BootClock::now();
+  with_release_call(end, *release_queued_,
+                    [this](const ScriptCall& call) { client_.queue(pipeline_, call); });
 }
 
 Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
-  const Instant begun = std::exchange(release_announced_, std::nullopt).value_or(BootClock::now());
+  const Instant begun = std::exchange(release_queued_, std::nullopt).value_or(BootClock::now());
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
   const Instant until =
@@ -411,7 +409,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   Io<Reply> answer = with_release_call(
       end, begun, [&](const ScriptCall& call) { return client_.call_in_order(call, until, interrupt); });
   // An item never asks for its lock again with the same token.
-  if (!claim_.in_series && client_.sent_at() >= begun && (!answer || client_.sent_again()))
+  if (!claim_.is_item && client_.sent_at() >= begun && (!answer || client_.sent_again()))
     note_unanswered_release(claim_, begun);
   KLOCK_CHECK(answer);
   auto [result, is_asked, is_unlogged, untidy] = parse_release_reply(*answer);
@@ -434,7 +432,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
 }
 
 Result<ReleaseResult> ScriptSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
-  if (end.kind == EventKind::lost && !release_announced_) {
+  if (end.kind == EventKind::lost && !release_queued_) {
     // A renewal may have logged the loss already. The loss of a joined hold is logged by its holder.
     if ((!loss_told_ || one_of_several_) && !has_joined()) try_release(end, deadline);
     return ReleaseResult{Released::gone};
@@ -443,7 +441,7 @@ Result<ReleaseResult> ScriptSession::release(const HoldEnd& end, Instant deadlin
                          !has_joined() && !claim_.by_token;
   holding_ = granted_ = is_loss_unlogged_ = false;
   auto released = release_with_retry([&] { return release_once(end, deadline, interrupt); },
-                                     release_announced_ ? Instant() : deadline, interrupt);
+                                     release_queued_ ? Instant() : deadline, interrupt);
   if (released && released->status != Released::interrupted) release_sent_ = false;
   if (logs_loss && is_loss_unlogged_)
     try_release({EventKind::lost, "the hold was gone at its release"},

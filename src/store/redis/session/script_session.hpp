@@ -2,6 +2,7 @@
 // Acquires, renews and releases one lock with the Lua scripts, on the Redis server that is in charge.
 #pragma once
 
+#include "lease/hold_request.hpp"
 #include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
@@ -16,9 +17,9 @@ namespace klock::redis {
 // First a waiter and then a holder. See scripts/acquire.lua, renew.lua and release.lua for what is atomic.
 // The class also serves as one server's part of a Redlock (store/redlock), which uses vote(), assume_hold(),
 // settle(), return_vote() and note() in place of begin(), attempt() and cancel().
-class ScriptSession final : public Hold {
+class ScriptSession final : public Hold, Pipelined {
  public:
-  // `pipeline` is for Claim::is_pipelined.
+  // `pipeline` is for ConnectionUse::always_shared.
   ScriptSession(const Topology& topology, const std::string& prefix, Claim claim,
                 const IdleConnections& idle = {}, std::shared_ptr<ScriptPipeline> pipeline = {});
 
@@ -29,8 +30,7 @@ class ScriptSession final : public Hold {
 
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
-  void announce_check(Extend extend) override;
-  void announce_release(const HoldEnd& end) override;
+  Pipelined* pipelined() override { return pipeline_ ? this : nullptr; }
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
 
@@ -61,6 +61,8 @@ class ScriptSession final : public Hold {
   const std::optional<Error>& no_scripts() const { return client_.no_scripts(); }
 
  private:
+  void queue_check(Extend extend) override;
+  void queue_release(const HoldEnd& end) override;
   // Each `how`, like `begun_`, is a value of How.
   ScriptCall acquire_call(std::string_view how);
   ScriptCall renew_call(std::string_view ttl, std::string_view end_to_shorten = {});
@@ -118,7 +120,7 @@ class ScriptSession final : public Hold {
   // in the queue with Claim::reclaim, and nothing is forgotten.
   Instant reclaim_end_{};
   const std::shared_ptr<ScriptPipeline> pipeline_;
-  std::optional<Instant> release_announced_;
+  std::optional<Instant> release_queued_;
   Client client_;
 };
 

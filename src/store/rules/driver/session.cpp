@@ -56,22 +56,22 @@ auto Session::decide(const Record& record, const Rule& rule) {
 
 // The next apply() must be for the same rule.
 template <class Rule>
-void Session::announce(Query query, Rule rule) {
+void Session::queue(Query query, Rule rule) {
   if (!pipeline_) return;
-  announced_ = std::make_shared<Transaction>(Transaction{
+  queued_ = std::make_shared<Transaction>(Transaction{
       std::move(query), [this, rule](const Record& record) { return decide(record, rule).change; }});
-  pipeline_->add(announced_);
+  pipeline_->add(queued_);
 }
 
 template <class Reply, class Rule>
 Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
   std::optional<Decision<Reply>> decision;
-  if (const auto announced = std::exchange(announced_, {})) {
+  if (const auto queued = std::exchange(queued_, {})) {
     pipeline_->run(limits);
-    tries_ = {.in_doubt = tries_.in_doubt || announced->tries.in_doubt, .fence = announced->tries.fence};
-    KLOCK_CHECK(announced->outcome);
+    tries_ = {.in_doubt = tries_.in_doubt || queued->tries.in_doubt, .fence = queued->tries.fence};
+    KLOCK_CHECK(queued->outcome);
     // The rules are pure, so this is the decision whose change has been written.
-    if (*announced->outcome) decision = decide(**announced->outcome, rule);
+    if (*queued->outcome) decision = decide(**queued->outcome, rule);
   }
   const auto try_rule = [&](const Record& record) {
     return std::move(decision.emplace(decide(record, rule)).change);
@@ -82,23 +82,22 @@ Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
 }
 
 void Session::begin(bool enqueue, Instant /*deadline*/, Interrupt /*interrupt*/) {
-  if (caller_.claim.in_series)
-    announce(record_with_marker(),
-             [=, this](const Record& record) { return rules::attempt(record, caller_, enqueue); });
+  if (caller_.claim.is_item)
+    queue(record_with_marker(),
+          [=, this](const Record& record) { return rules::attempt(record, caller_, enqueue); });
 }
 
-void Session::announce_check(Extend extend) {
+void Session::queue_check(Extend extend) {
   if (caller_.memory.own)
-    announce(own_entries(),
-             [=, this](const Record& record) { return renew_own_entries(record, caller_, extend); });
+    queue(own_entries(),
+          [=, this](const Record& record) { return renew_own_entries(record, caller_, extend); });
   else
-    announce(whole_record(),
-             [=, this](const Record& record) { return rules::renew(record, caller_, extend); });
+    queue(whole_record(), [=, this](const Record& record) { return rules::renew(record, caller_, extend); });
 }
 
-void Session::announce_release(const HoldEnd& end) {
-  announce(whole_record(),
-           [=, this](const Record& record) { return rules::release(record, caller_, end, tries_.in_doubt); });
+void Session::queue_release(const HoldEnd& end) {
+  queue(whole_record(),
+        [=, this](const Record& record) { return rules::release(record, caller_, end, tries_.in_doubt); });
 }
 
 Query Session::whole_record() const {
@@ -287,7 +286,7 @@ Result<Release> Session::try_release(const HoldEnd& end, Limits limits) {
 
 Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const Limits limits{deadline, interrupt};
-  const bool has_one_try = announced_ || end.kind == EventKind::lost;
+  const bool has_one_try = queued_ || end.kind == EventKind::lost;
   for (Backoff pauses = k_retry_pauses;;) {
     auto released = try_release(end, limits);
     if (released && released->asked) return await_release(limits);

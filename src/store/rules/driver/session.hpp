@@ -4,15 +4,16 @@
 // for the contracts.
 #pragma once
 
+#include "lease/hold_request.hpp"
 #include "store/rules/driver/transaction.hpp"
 
 #include <memory>
 
 namespace klock::rules {
 
-class Session final : public Hold {
+class Session final : public Hold, Pipelined {
  public:
-  // `pipeline` is for Claim::is_pipelined.
+  // `pipeline` is for ConnectionUse::always_shared.
   Session(std::unique_ptr<Backend> backend, Claim claim, std::shared_ptr<Pipeline> pipeline = {});
 
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -21,21 +22,22 @@ class Session final : public Hold {
   void cancel(const WaitEnd& end, Instant deadline);
 
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
-  void announce_check(Extend extend) override;
-  void announce_release(const HoldEnd& end) override;
+  Pipelined* pipelined() override { return pipeline_ ? this : nullptr; }
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
   void prepare_fork() override { backend_->disconnect(); }
 
  private:
+  void queue_check(Extend extend) override;
+  void queue_release(const HoldEnd& end) override;
   template <class Reply, class Rule>
   Result<Reply> apply(const Query& query, Limits limits, Rule rule);
 
   template <class Rule>
   auto decide(const Record& record, const Rule& rule);
   template <class Rule>
-  void announce(Query query, Rule rule);
+  void queue(Query query, Rule rule);
   Query whole_record() const;
   Query record_with_marker() const;
   Query own_entries() const;
@@ -50,7 +52,7 @@ class Session final : public Hold {
 
   const std::unique_ptr<Backend> backend_;
   const std::shared_ptr<Pipeline> pipeline_;
-  std::shared_ptr<Transaction> announced_;
+  std::shared_ptr<Transaction> queued_;
   Caller caller_;
   Duration read_time_{};  // of the last read for a rule
   Tries tries_;

@@ -149,8 +149,8 @@ void transact_all(Backend& backend, std::vector<Transaction*> transactions, Limi
 void Pipeline::run(Limits limits) {
   const SoleUse use(user_);
   std::vector<Transaction*> transactions;
-  const auto announced = std::exchange(announced_, {});
-  for (const auto& one : announced) transactions.push_back(one.get());
+  const auto queued = std::exchange(queued_, {});
+  for (const auto& one : queued) transactions.push_back(one.get());
   transact_all(*backend_, std::move(transactions), limits);
 }
 

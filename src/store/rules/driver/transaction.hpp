@@ -38,7 +38,7 @@ struct Transaction {
 // that have met a conflict.
 void transact_all(Backend& backend, std::vector<Transaction*> transactions, Limits limits);
 
-// The transactions that the sessions of pipelined claims have announced; see Hold::announce_check().
+// The transactions that the parts of a HoldRequest have queued.
 class Pipeline {
  public:
   explicit Pipeline(std::unique_ptr<Backend> backend) : backend_(std::move(backend)) {}
@@ -46,7 +46,7 @@ class Pipeline {
   Backend& backend() const { return *backend_; }
   void add(std::shared_ptr<Transaction> transaction) {
     const SoleUse use(user_);
-    announced_.push_back(std::move(transaction));
+    queued_.push_back(std::move(transaction));
   }
   // Performs the transactions that were added since the last call.
   void run(Limits limits);
@@ -54,7 +54,7 @@ class Pipeline {
  private:
   const std::unique_ptr<Backend> backend_;
   SoleUse::Owner user_;
-  std::vector<std::shared_ptr<Transaction>> announced_;
+  std::vector<std::shared_ptr<Transaction>> queued_;
 };
 
 // LockStore::evict() for a backend.

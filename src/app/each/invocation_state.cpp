@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/call_state.hpp"
+#include "app/each/invocation_state.hpp"
 
 #include "jobs/job_line.hpp"
 #include "output/escape.hpp"
@@ -22,7 +22,7 @@ std::string with_last_line(std::string lines, const std::string& message) {
 
 }  // namespace
 
-void CallState::update(const Schedule& schedule) {
+void InvocationState::update(const Schedule& schedule) {
   const Locked locked(mutex_);
   if (counts_ && counts_->failed != schedule.counts().failed)
     std::erase_if(failures_, [&](const Failure& failure) { return schedule.is_done(failure.item); });
@@ -30,8 +30,8 @@ void CallState::update(const Schedule& schedule) {
   estimate_ = schedule.estimate();
 }
 
-void CallState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                            std::string_view item, const ItemResult& result) {
+void InvocationState::add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
+                                  ItemIndex item, const ItemResult& result) {
   const std::string& cause = result.cause;
   update(schedule);
   const Locked locked(mutex_);
@@ -39,28 +39,28 @@ void CallState::add_failure(const Batch& batch, const Schedule& schedule, const 
   failures_.push_back(
       {item, BootClock::now(), result.mark_ms, shortened(cause, k_longest_part), result.output});
   const auto part = [](std::string_view text) { return shortened(terminal_safe(text), k_longest_part); };
-  const std::string quoted = "'" + part(shown_item(item)) + "'";
+  const std::string quoted = "'" + part(shown_item(batch.texts[item])) + "'";
   last_failure_ = "the last to fail was " + quoted + ": " + part(cause);
   lines_ =
       with_last_line(lines_, about(batch.request.name, quoted + " has failed: " + part(cause), store, {}));
 }
 
-std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& batch) {
+std::optional<BatchReport> InvocationState::complete(BatchReport report, const Batch& batch) {
   const Locked locked(mutex_);
   if (!counts_) return std::nullopt;
-  report.round = batch.round;
-  report.items = batch.items.size();
+  report.round = batch.key;
+  report.items = batch.texts.size();
   report.done = counts_->done;
   report.done_here = counts_->done_here;
   report.failed_here = counts_->failed_here;
   report.failed = counts_->failed;
   report.estimate = estimate_;
   for (const Failure& failure : failures_) {
-    const std::string_view item = failure.item;
+    const std::string_view item = batch.texts[failure.item];
     report.failures.push_back({shown_item(item, k_longest_item),
                                failure.cause,
                                batch.names.lock_of(item).name,
-                               batch.round,
+                               batch.key,
                                report.host,
                                boot_ms(failure.time),
                                failure.output,
@@ -72,11 +72,11 @@ std::optional<BatchReport> CallState::complete(BatchReport report, const Batch& 
   return report;
 }
 
-void CallState::set_refusal(const std::string& message) {
+void InvocationState::set_refusal(const std::string& message) {
   lines_ = "klock: " + message;
 }
 
-std::string CallState::summary() {
+std::string InvocationState::summary() {
   const Locked locked(mutex_);
   if (!counts_) return {};
   const auto [done, running, failed, left, done_here, failed_here] = *counts_;
@@ -86,7 +86,7 @@ std::string CallState::summary() {
          " left";
 }
 
-std::string CallState::stored_text(const std::string& name) {
+std::string InvocationState::stored_text(const std::string& name) {
   return last_failure_.empty() ? lines_ : with_last_line(lines_, about(name, summary(), {}, last_failure_));
 }
 

@@ -11,13 +11,13 @@
 namespace klock {
 
 // For the main thread, except complete(). No function blocks.
-class CallState {
+class InvocationState {
  public:
   // Call it only once the marks have been read.
   void update(const Schedule& schedule);
   // Call it after the schedule has heard of the failure.
-  void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store,
-                   std::string_view item, const ItemResult& result);
+  void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store, ItemIndex item,
+                   const ItemResult& result);
 
   // For a list that is refused after the marks have been read.
   void set_refusal(const std::string& message);
@@ -41,7 +41,7 @@ class CallState {
   static constexpr std::size_t k_longest_part = 300;
 
   struct Failure {
-    std::string_view item;
+    ItemIndex item;
     Instant time{};
     std::int64_t mark_ms = 0;
     std::string cause, output;

@@ -1,0 +1,390 @@
+// SPDX-License-Identifier: MIT
+#include "app/each/processes/workers.hpp"
+
+#include "app/locking/lease_advice.hpp"
+#include "app/run/supervisor.hpp"
+#include "app/run/survivors.hpp"
+#include "app/stop/unstoppable.hpp"
+#include "holder/hold_label.hpp"
+#include "jobs/batch_report.hpp"
+#include "supervise/signal_permission.hpp"
+#include "util/signal_set.hpp"
+#include "util/text/unicode.hpp"
+#include "util/text/url_secrets.hpp"
+
+#include <cstring>
+
+namespace klock {
+namespace {
+
+// An item on a dead mount must still get to its command, which --max-hold can stop.
+constexpr Duration k_longest_look = std::chrono::seconds(5);
+constexpr std::size_t k_most_survivors = 300;  // bytes of their names in the log
+
+std::size_t size_as_argument(std::string_view word) {
+  return word.size() + 1 + sizeof(char*);
+}
+
+std::size_t room_for_items(const Batch& batch) {
+  constexpr std::size_t k_kernel_limit = std::size_t{6} << 20;
+  constexpr std::size_t k_spare = 8192;  // for the program's path, an interpreter, and the shell of -c
+  std::size_t used = k_spare + batch.request.shell_command.value_or("").size();
+  for (const std::string& word : batch.request.command) used += size_as_argument(word);
+  for (char** variable = environ; *variable != nullptr; ++variable) used += size_as_argument(*variable);
+  const std::size_t limit = std::min(static_cast<std::size_t>(sysconf(_SC_ARG_MAX)), k_kernel_limit);
+  return limit - std::min(limit, used);
+}
+
+Items items_of(const std::vector<HeldItem*>& held) {
+  Items items;
+  for (const HeldItem* const one : held) items.push_back(one->index);
+  return items;
+}
+
+}  // namespace
+
+Workers::Workers(Run& run, Invocation& invocation, Dispatcher& dispatcher, WorkerGuards& guards)
+    : run_(run),
+      invocation_(invocation),
+      dispatcher_(dispatcher),
+      guards_(guards),
+      workers_(invocation.limits.parallel),
+      room_(room_for_items(batch_)) {
+  for (std::size_t i = 0; i < workers_.size(); ++i) workers_[i].command = guards.take_first_of(i);
+  const sigset_t child = only(SIGCHLD);
+  child_signals_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
+  if (!may_signal_all() && !run.has_warned_of_program) next_unstoppable_check_ = BootClock::now();
+}
+
+std::function<bool(ItemIndex)> Workers::room_for_arguments() const {
+  return [this, used = std::size_t{0}](ItemIndex item) mutable {
+    used += size_as_argument(batch_.texts[item]) * batch_.line.uses_of_item();
+    return used <= room_;
+  };
+}
+
+void Workers::start(const Items& items) {
+  Worker& worker = *std::ranges::find(workers_, Worker::Stage::free, &Worker::stage);
+  worker.begun = BootClock::now();
+  for (const ItemIndex index : items) {
+    HeldItem& item = held_[index];
+    if (item.lease && !item.trouble.has_stop_request_or_loss()) {
+      item.worker = static_cast<std::size_t>(&worker - workers_.data());
+      worker.items.push_back(&item);
+    } else if (item.lease) {
+      held_.fail({&item}, describe_failed_command(batch_, settings_, index, item.trouble));
+    } else if (batch_.request.changed) {
+      end_for_file(item, *batch_.file_of(index), ItemEnd::changed);
+    } else {
+      held_.fail({&item}, describe_other_file());
+    }
+  }
+  worker.items.empty() ? set_free(worker) : look(worker);
+}
+
+// A worker that has gone on meanwhile no longer awaits the findings.
+void Workers::in_background(Worker& worker, Worker::Stage stage, Findings given,
+                            std::function<void(Findings&)> task, void (Workers::*then)(Worker&, Findings&)) {
+  worker.stage = stage;
+  const auto findings = worker.awaited = std::make_shared<Findings>(std::move(given));
+  invocation_.tasks.run([findings, task = std::move(task)] { task(*findings); },
+                        [this, &worker, findings, then] {
+                          if (worker.awaited == findings)
+                            (this->*then)(worker, *std::exchange(worker.awaited, {}));
+                        });
+}
+
+void Workers::look(Worker& worker) {
+  std::vector<std::string> paths;
+  for (const HeldItem* const item : worker.items) paths.emplace_back(batch_.texts[item->index]);
+  const auto task = [paths = std::move(paths)](Findings& found) {
+    for (const std::string& path : paths) found.files.push_back(current_file_state(path));
+  };
+  in_background(worker, Worker::Stage::looking, {}, task, &Workers::on_looked);
+}
+
+void Workers::on_looked(Worker& worker, Findings& found) {
+  std::size_t i = 0;
+  for (HeldItem* const item : std::exchange(worker.items, {})) {
+    item->row->file = found.files[i++];
+    item->earlier_disk_errors = invocation_.tasks.disk_errors();
+    if (const FileState* const listed = batch_.file_of(item->index);
+        listed != nullptr && *listed != item->row->file)
+      end_for_file(*item, item->row->file, ItemEnd::changed);
+    else
+      worker.items.push_back(item);
+  }
+  if (worker.items.empty()) return set_free(worker);
+  const auto path = batch_.output_path_of(worker.items.front()->index);
+  if (!path) return launch(worker);
+  const auto task = [path](Findings& opened) {
+    opened.output = OutputFile::open(*path);
+    if (opened.output) opened.output->begin();
+  };
+  in_background(worker, Worker::Stage::opening, {}, task, &Workers::on_opened);
+}
+
+void Workers::on_opened(Worker& worker, Findings& found) {
+  if (!found.output) return fail(worker, {found.output.error().what, "the command was not started"});
+  worker.output = *std::move(found.output);
+  launch(worker);
+}
+
+void Workers::launch(Worker& worker) {
+  auto argv = batch_.command_of(items_of(worker.items));
+  if (!argv) return fail(worker, {argv.error().what, argv.error().hint.text});
+  CommandOptions options = guards_.options_for(*worker.items.front()->worker);
+  options.argv = *std::move(argv);
+  if (options.argv.front() == program_.first) options.program = program_.second;
+  if (const auto missing = find_command(options))
+    return fail(worker, describe_missing_program(batch_, worker.items.front()->index, *missing));
+  program_ = {options.argv.front(), options.program};
+  if (const Status started = start_guarded(worker, std::move(options)); !started) {
+    worker.command.reset();
+    give_back(worker);
+    dispatcher_.on_fatal_error(started.error());
+  }
+}
+
+Status Workers::start_guarded(Worker& worker, CommandOptions options) {
+  const pid_t earlier_guard = worker.command ? worker.command->guard() : 0;
+  KLOCK_TRY(command, GuardedCommand::prepare(std::move(options), std::move(worker.command)));
+  worker.command = std::move(command);
+  if (worker.command->guard() != earlier_guard) worker.shown_variables.reset();
+  const std::vector<std::string>& variables = worker.items.front()->variables;
+  std::vector<std::string> ids{run_.plan.claims.front().token.id()};
+  std::vector<int> descriptors = descriptors_;
+  bool has_joined = run_.locks->lease().joined;
+  invocation_.table.has_succeeded.at(*worker.items.front()->worker) = false;
+  for (const HeldItem* const item : worker.items) {
+    ids.push_back(item->claim.token.id());
+    descriptors.insert(descriptors.end(), item->descriptors.begin(), item->descriptors.end());
+    has_joined |= item->lease->joined;
+    item->row->worker = *item->worker;
+    item->row->state = ItemState::running;
+  }
+  show_variables_of_command(worker.shown_variables, worker.command->guard(), variables, ids);
+  const Instant deadline = deadline_of(worker);
+  if (has_joined) worker.command->bound_kill_after((deadline - BootClock::now()) / 3);
+  KLOCK_CHECK(worker.command->start(variables, deadline, descriptors,
+                                    batch_.request.output_dir ? worker.output.fd() : run_.output.fd()));
+  worker.stage = Worker::Stage::running;
+  worker.has_started = true;
+  for (const HeldItem* const item : worker.items) invocation_.holds.note_start(item->id);
+  return {};
+}
+
+Instant Workers::deadline_of(const Worker& worker) const {
+  Instant deadline =
+      run_.locks->first().lost && settings_.on_lost.value == OnLost::warn ? k_never : run_.locks->deadline();
+  for (const HeldItem* const item : worker.items) deadline = std::min(deadline, item->deadline);
+  return deadline;
+}
+
+void Workers::add_descriptors(std::vector<pollfd>& fds) const {
+  for (const Worker& worker : workers_)
+    fds.push_back({worker.command ? worker.command->event_fd() : -1, POLLIN, 0});
+  fds.push_back({child_signals_.get(), POLLIN, 0});
+}
+
+void Workers::serve(std::span<const pollfd> fds) {
+  const Instant now = BootClock::now();
+  for (std::size_t i = 0; i < workers_.size(); ++i) {
+    Worker& worker = workers_[i];
+    if (fds[i].revents != 0) on_guard_event(worker);
+    if (worker.stage != Worker::Stage::looking || batch_.request.changed ||
+        now < worker.begun + k_longest_look)
+      continue;
+    worker.awaited.reset();
+    Findings unknown{std::vector(worker.items.size(), FileState{ETIMEDOUT})};
+    on_looked(worker, unknown);
+  }
+  if (signalfd_siginfo child{};
+      fds.back().revents != 0 && read(child_signals_.get(), &child, sizeof child) > 0) {
+    GuardedCommand::reap_orphans();
+    next_resume_ = std::min(next_resume_, now + k_resume_guard);
+  }
+  if (now >= next_unstoppable_check_) check_for_unstoppable();
+  if (now < next_resume_) return;
+  next_resume_ = k_never;
+  for (const Worker& worker : workers_)
+    if (worker.command) worker.command->resume_guard();
+}
+
+Instant Workers::next_due() const {
+  Instant due = std::min(next_resume_, next_unstoppable_check_);
+  for (const Worker& worker : workers_)
+    if (worker.stage == Worker::Stage::looking && !batch_.request.changed)
+      due = std::min(due, worker.begun + k_longest_look);
+  return due;
+}
+
+void Workers::check_for_unstoppable() {
+  next_unstoppable_check_ = BootClock::now() + unstoppable_pauses_.next();
+  for (const Worker& worker : workers_)
+    if (const pid_t pid = worker.stage == Worker::Stage::running ? worker.command->find_unstoppable() : 0;
+        pid != 0) {
+      next_unstoppable_check_ = k_never;
+      return tell(worker, warn_of_process(pid));
+    }
+}
+
+void Workers::on_guard_event(Worker& worker) {
+  if (worker.stage == Worker::Stage::running) {
+    const auto on_refusal = [&](const SignalDenied& refusal) {
+      worker.end.stop_refused |= refusal.of == SignalDenied::Of::stop;
+      tell(worker, warn_of_denied_signal(refusal));
+    };
+    const auto event = worker.command->next_event(
+        on_refusal, [this] { tell_of_suspension(invocation_.context, batch_.request.name, safe_until()); });
+    if (event && (!*event || !worker.end.record_end(**event))) return;
+    if (!event) worker.end.stopped = StopCause::guard_gone;
+    // What the command has left behind becomes our children only when its guard is gone.
+    if (!worker.command->is_guard_idle()) worker.command.reset();
+    on_command_end(worker);
+  } else {
+    worker.command.reset();
+  }
+  if (!worker.command) GuardedCommand::reap_orphans();
+}
+
+void Workers::on_command_end(Worker& worker) {
+  CommandOutcome& end = worker.end;
+  const Instant now = BootClock::now();
+  const Instant deadline = deadline_of(worker);
+  const auto is_over = [&](const HeldItem* item) { return now >= item->deadline; };
+  const bool is_unwatched =
+      settings_.on_lost.value == OnLost::warn && std::ranges::any_of(worker.items, is_over);
+  if (end.stopped == StopCause::deadline && deadline == run_.locks->deadline())
+    invocation_.holds.expire(k_hold_of_invocation);
+  if ((end.stopped == StopCause::deadline || is_unwatched) && !end.has_stop_request_or_loss()) {
+    worker.stage = Worker::Stage::expiring;
+    return invocation_.holds.expire(worker.items.front()->id);
+  }
+  // A command that ends gracefully after a signal may have done only a part of its item.
+  if ((end.passed_on != 0 || end.asked_to_end != 0) && end.stopped == StopCause::none)
+    end.stopped = StopCause::forced;
+  const bool has_succeeded = earns_mark(end);
+  Findings findings{.output = std::move(worker.output)};
+  std::vector<std::pair<std::size_t, std::string>> loaded;
+  for (const HeldItem* const item : worker.items) {
+    if (has_succeeded && item->row->file.is_regular)
+      loaded.emplace_back(findings.files.size(), batch_.texts[item->index]);
+    findings.files.push_back(item->row->file);
+  }
+  if (loaded.empty() && end.leftover == Leftover::none && !batch_.request.output_dir)
+    return on_ended(worker, findings);
+  const auto task = [loaded, end, &plan = run_.plan, since = worker.begun, longest = (deadline - now) / 2,
+                     keeps_lines = !has_succeeded && records_output(settings_)](Findings& found) {
+    if (end.leftover != Leftover::none) found.survivors = await_survivors(plan, end, since, longest);
+    found.output->end();
+    if (keeps_lines) found.last_lines = found.output->last_lines(k_output_lines, k_longest_output_line);
+    for (const auto& [i, path] : loaded) found.files[i] = current_file_state(path);
+  };
+  in_background(worker, Worker::Stage::ending, std::move(findings), task, &Workers::on_ended);
+}
+
+void Workers::on_ended(Worker& worker, Findings& found) {
+  const ItemIndex first = worker.items.front()->index;
+  if (found.survivors) {
+    tell(worker, *found.survivors);
+    worker.end.survivor = found.survivors->what;
+    // Whoever has asked the whole invocation to stop is to hear of them too.
+    if (std::string& all = invocation_.end.survivor;
+        invocation_.end.stop_request && all.size() < k_most_survivors)
+      all += (all.empty() ? "" : "; ") + worker.end.survivor;
+  }
+  if (!earns_mark(worker.end))
+    return fail(worker, describe_failed_command(batch_, settings_, first, worker.end),
+                has_url_secret(batch_.texts[first])
+                    ? shortened(masked_urls(found.last_lines), k_longest_output)
+                    : found.last_lines);
+  for (std::size_t i = 0; i < worker.items.size(); ++i) {
+    HeldItem& item = *worker.items[i];
+    if (batch_.may_mark(item.row->file, found.files[i]))
+      held_.succeed(item, worker.end, note_of_file(item.row->file, found.files[i]));
+    else
+      end_for_file(item, found.files[i], ItemEnd::rewritten);
+  }
+  set_free(worker);
+}
+
+// For --changed: ends an item whose `file` is not the version that the call has found at its start.
+void Workers::end_for_file(HeldItem& item, const FileState& file, ItemEnd if_regular) {
+  if (!file.is_missing() && !file.is_regular) return held_.fail({&item}, describe_unfit_file(file));
+  held_.leave(item, file.is_regular ? if_regular : ItemEnd::missing);
+}
+
+void Workers::fail(Worker& worker, const FailureText& text, const std::string& output) {
+  held_.fail(worker.items, text, worker.has_started ? &worker.end : nullptr, output);
+  set_free(worker);
+}
+
+void Workers::give_back(Worker& worker) {
+  for (HeldItem* const item : worker.items) {
+    dispatcher_.on_end(item->index, {ItemEnd::untried});
+    held_.give_back(*item);
+  }
+  set_free(worker);
+}
+
+void Workers::set_free(Worker& worker) {
+  const auto took = worker.has_started ? std::optional(BootClock::now() - worker.begun) : std::nullopt;
+  worker = {.command = std::move(worker.command), .shown_variables = std::move(worker.shown_variables)};
+  dispatcher_.on_command_end(took);
+}
+
+void Workers::tell(const Worker& worker, const Warning& warning) const {
+  invocation_.messages.tell(worker.items.front()->claim.lock.name, warning.what, warning.hint);
+}
+
+void Workers::on_trouble(const HeldItem& item) {
+  Worker& worker = workers_.at(*item.worker);
+  const bool is_first = !worker.end.has_stop_request_or_loss();
+  if (is_first) worker.end.take_trouble(item.trouble);
+  if (worker.stage == Worker::Stage::expiring) return on_command_end(worker);
+  if (!worker.has_started)
+    return fail(worker, describe_failed_command(batch_, settings_, item.index, worker.end));
+  if (worker.stage != Worker::Stage::running) return;
+  if (item.trouble.lost.empty())
+    worker.command->stop(StopCause::forced);
+  else if (settings_.on_lost.value == OnLost::stop)
+    worker.command->stop(StopCause::lost);
+  else if (is_first)
+    tell(worker, warn_of_ignored_loss(item.trouble.lost));
+}
+
+void Workers::on_renewed() {
+  for (const Worker& worker : workers_)
+    if (worker.stage == Worker::Stage::running) worker.command->extend(deadline_of(worker));
+}
+
+void Workers::forward(const signalfd_siginfo& signal, bool ends_invocation) {
+  for (Worker& worker : workers_) {
+    if (ends_invocation && worker.stage != Worker::Stage::free && !worker.has_started) give_back(worker);
+    if (worker.stage != Worker::Stage::running) continue;
+    // Even a command that has ended by now may have got the signal itself, as from the terminal.
+    if (ends_invocation && worker.end.asked_to_end == 0) {
+      worker.end.asked_to_end = static_cast<int>(signal.ssi_signo);
+      for (const HeldItem* const item : worker.items) item->row->state = ItemState::failed;
+    }
+    worker.command->forward(signal);
+  }
+}
+
+void Workers::stop() {
+  for (Worker& worker : workers_)
+    if (worker.stage == Worker::Stage::running)
+      worker.command->stop(StopCause::forced);
+    else if (worker.stage != Worker::Stage::free && !worker.has_started)
+      give_back(worker);
+}
+
+Instant Workers::safe_until() const {
+  Instant first = run_.locks->deadline();
+  for (const Worker& worker : workers_)
+    if (worker.stage == Worker::Stage::running) first = std::min(first, worker.command->safe_until());
+  return first;
+}
+
+}  // namespace klock

@@ -42,15 +42,16 @@ struct RunRequest : LockRequest {
   bool json = false;  // for the report of --dry-run
 };
 
-// The calls that `klock each --drain` is for. With neither member, they are the calls of this host.
-struct CallChoice {
+// The invocations that `klock each --drain` is for. With neither member, they are the invocations of this
+// host.
+struct InvocationChoice {
   std::optional<std::string> host;
   std::optional<std::string> id;
 };
 
 // `klock each`. The RunRequest is the shared run of NAME, and has the items' command with its placeholders.
 struct EachRequest : RunRequest {
-  std::optional<std::string> once_key;  // --once: the key of the items' markers
+  std::optional<std::string> once_key;  // --once: the key of the items' marks
   std::size_t parallel = 1;             // -P
   std::size_t max_args = 1;             // the most items of one command
   bool null = false;                    // -0
@@ -60,7 +61,7 @@ struct EachRequest : RunRequest {
   std::optional<std::string> output_dir = {};   // never together with `output`
   std::optional<std::string> placeholder = {};  // -I
   bool has_double_dash = false;
-  std::optional<CallChoice> drain = {};  // never together with `dry_run` or `clear`
+  std::optional<InvocationChoice> drain = {};  // never together with `dry_run` or `clear`
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.
@@ -80,7 +81,7 @@ struct OnceRequest {
   RawValues flags;
   enum class What { show, clear } what = What::show;
   std::string name;
-  std::string once;                // the value of --once whose marker is shown or cleared
+  std::string once;                // the value of --once whose mark is shown or cleared
   std::optional<std::string> key;  // --key, the key of the lock
   bool json = false;
 };

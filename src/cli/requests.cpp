@@ -37,14 +37,14 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
   return {};
 }
 
-Status add_round(const ParsedWords& words, EachRequest& request) {
+Status add_once_key(const ParsedWords& words, EachRequest& request) {
   request.changed = is_given(words, "changed");
   request.once_key = value_of(words, "once");
   return request.once_key ? check_once_key(*request.once_key) : Status();
 }
 
 Status add_drain(const ParsedWords& words, EachRequest& request) {
-  const CallChoice choice{value_of(words, "host"), value_of(words, "id")};
+  const InvocationChoice choice{value_of(words, "host"), value_of(words, "id")};
   if (!is_given(words, "drain")) {
     if (choice.host) return usage_error("--host needs --drain; for a server, use --url redis://HOST:PORT/DB");
     return choice.id ? Status(usage_error("--id needs --drain")) : Status();
@@ -206,7 +206,7 @@ Result<EachRequest> each_request(const ParsedWords& words) {
   KLOCK_TRY(request, request_for_a_lock<EachRequest>(words));
   request.mode = Mode::shared;
   request.null = is_given(words, "null");
-  KLOCK_CHECK(add_round(words, request));
+  KLOCK_CHECK(add_once_key(words, request));
   KLOCK_CHECK(add_drain(words, request));
   KLOCK_CHECK(add_item_options(words, request));
   request.dry_run = is_given(words, "dry-run");

@@ -21,13 +21,13 @@
 namespace klock {
 namespace {
 
-void plan_call(Plan& plan) {
+void plan_invocation(Plan& plan) {
   plan.missing.reset();
   Claim& claim = plan.claims.front();
   claim.who.is_reader = claim.job->is_reader = false;
-  claim.job->is_call = true;
+  claim.job->is_invocation = true;
   claim.connection = ConnectionUse::always_shared;
-  plan.is_call = true;
+  plan.is_invocation = true;
 }
 
 // Returns false after it has reported a failure, which counts as one of --output would.
@@ -43,19 +43,19 @@ bool prepare_output_dir(Run& run, Batch& batch) {
   return true;
 }
 
-// A call that has joined its caller's hold is seen as that hold.
-BatchReport report_of_call(const Run& run) {
+// An invocation that has joined its caller's hold is seen as that hold.
+BatchReport report_of_invocation(const Run& run) {
   const Claim& claim = run.plan.claims.front();
   const Lease& lease = run.locks->lease();
   return {.id = lease.joined ? lease.joined_id : claim.token.id(),
           .user = claim.who.user,
           .host = claim.who.host,
-          .round = {},
+          .key = {},
           .start_ms = boot_ms(lease.acquired_at)};
 }
 
-// Calls `task`, which uses the store, and renews the call's lease meanwhile. The call's hold shares the
-// store's connection, so a renewal that becomes due gets a hold and a connection of its own.
+// Calls `task`, which uses the store, and renews the invocation's lease meanwhile. The invocation's hold
+// shares the store's connection, so a renewal that becomes due gets a hold and a connection of its own.
 void renew_beside(Run& run, const std::function<void()>& task) {
   Lease& lease = run.locks->first().lease;
   if (lease.deadline == k_never) return task();
@@ -70,8 +70,9 @@ void renew_beside(Run& run, const std::function<void()>& task) {
 }
 
 // Whoever waits for the name should find the last reports, so they are stored before the release if possible.
-// But the release itself may show that the call has failed.
-void end_call(Run& run, Work& work, const Batch& batch, Reporter& reporter, std::optional<BatchReport> last) {
+// But the release itself may show that the invocation has failed.
+void end_invocation(Run& run, Work& work, const Batch& batch, Reporter& reporter,
+                    std::optional<BatchReport> last) {
   if (last) last->only_left = !work.has_result;
   const auto review = [&](auto& failures, auto now_ms) {
     return review_failures(batch, run.context(), failures, now_ms);
@@ -93,9 +94,9 @@ void settle_left_items(Run& run, const InvocationState& state) {
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
 }
 
-Status call_steps(Run& run, Batch& batch) {
+Status invocation_steps(Run& run, Batch& batch) {
   const KeptConnection connection(*run.context().store);
-  KLOCK_TRY(can_start, plan_run(run, plan_call));
+  KLOCK_TRY(can_start, plan_run(run, plan_invocation));
   if (!can_start || !prepare_output_dir(run, batch)) return {};
   KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
   plan_invocation_guard(run, batch, *guards);
@@ -104,7 +105,9 @@ Status call_steps(Run& run, Batch& batch) {
   begin_invocation(run);
   guards->fork_first();
   InvocationState state;
-  const auto present_report = [&, call = report_of_call(run)] { return state.complete(call, batch); };
+  const auto present_report = [&, invocation = report_of_invocation(run)] {
+    return state.complete(invocation, batch);
+  };
   Reporter reporter(run.context(), batch.names.batch(), present_report);
   auto dispatched = dispatch_items(run, batch, *guards, state);
   if (!dispatched) run.locks->give_up(dispatched.error().what);
@@ -112,10 +115,10 @@ Status call_steps(Run& run, Batch& batch) {
   Work work{std::move(end.outcome)};
   work.output = state.stored_text(run.request.name);
 
-  // A call that leaves items to others has no result.
+  // An invocation that leaves items to others has no result.
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state.has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
-  end_call(run, work, batch, reporter, present_report());
+  end_invocation(run, work, batch, reporter, present_report());
   settle_left_items(run, state);
   if (end.lacks_marks) run.outcome.settle(Outcome::error, exit_status(ErrorKind::unmarked));
   if (end.lacks_marks) run.outcome.die_of = 0;
@@ -132,7 +135,7 @@ Result<ExitResult> record_refused_list(const EachRequest& request, const Context
   const RunOutcome outcome = perform_run(request, context, signals, [&](Run& run) -> Status {
     run.outcome.failed(error, context.fail(request.name, error));
     KLOCK_TRY(plan, make_plan(request, context));
-    plan_call(run.plan = std::move(plan));
+    plan_invocation(run.plan = std::move(plan));
     record_failed_start(run);
     return {};
   });
@@ -146,7 +149,7 @@ Status check_work(const EachRequest& request, const Context& context) {
   return check_earlier_number(context);
 }
 
-Result<ExitResult> perform_call(const EachRequest& request, const Context& context) {
+Result<ExitResult> perform_invocation(const EachRequest& request, const Context& context) {
   KLOCK_TRY(line, ItemLine::parse(request, users_shell()));
   if (const Capabilities& store = context.store->capabilities(); store.no_shared)
     return failure(ErrorKind::usage,
@@ -155,7 +158,7 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
                    "use postgres://, redis:// or redis-sentinel:// for that");
   KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name, request.null));
   if (request.drain)
-    return drain_calls(*request.drain, context, names.batch()).transform([](int status) {
+    return drain_invocations(*request.drain, context, names.batch()).transform([](int status) {
       return ExitResult{status};
     });
   KLOCK_CHECK(check_work(request, context));
@@ -177,22 +180,22 @@ Result<ExitResult> perform_call(const EachRequest& request, const Context& conte
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
   const RunOutcome outcome =
-      perform_run(request, context, signals, [&](Run& run) { return call_steps(run, batch); });
+      perform_run(request, context, signals, [&](Run& run) { return invocation_steps(run, batch); });
   return ExitResult{outcome.report.exit_status, outcome.die_of};
 }
 
 }  // namespace
 
 int each(const EachRequest& request) {
-  // What a file says about waiting is meant for calls. A drain ignores that, as `klock wait` does.
+  // What a file says about waiting is meant for invocations. A drain ignores that, as `klock wait` does.
   auto context = open_context(request.flags, request.drain ? "wait" : "each");
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
   if (request.once_key.value_or("done") == "done" && !settings.once_ttl.given())
-    settings.once_ttl.value = k_longest_marker_life;
+    settings.once_ttl.value = k_longest_mark_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
-  const auto end = perform_call(request, *context);
+  const auto end = perform_invocation(request, *context);
   if (!end) return context->fail(request.name, end.error());
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);

@@ -78,7 +78,7 @@ class ForcedRelease {
       tell_of_free_lock();
     else if (state.holders.empty())
       no("its holder has just changed", "try again");
-    is_item_ = is_item_ || is_item_of_call(context_, state);
+    is_item_ = is_item_ || is_item_of_invocation(context_, state);
     several_ = state.holders.size() > 1;
     for (Holder& holder : state.holders) {
       const char* how = holder.cooldown ? "kept taken by --min-hold after " : "held by ";

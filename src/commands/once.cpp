@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// `klock once`: shows or clears the marker that a successful `klock run --once` has left.
+// `klock once`: shows or clears the mark that a successful `klock run --once` has left.
 #include "app/context.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/marks/other_marks.hpp"
@@ -22,22 +22,22 @@ int tell_of_other_mark(const Context& context, const LockName& lock, const Once&
 
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
   allow_stale_reads(context, request.name);
-  KLOCK_TRY(marker, find_marker(*context.store, lock, work, context.deadline()));
+  KLOCK_TRY(mark, find_mark(*context.store, lock, work, context.deadline()));
   if (request.json) {
-    KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));
+    KLOCK_CHECK(write_stdout(mark_json(lock, context.store->describe(), request.once, mark)));
   } else {
-    const std::string what = marker ? describe_marker(*marker)
-                                    : "not completed (" + terminal_safe(context.store->describe()) + ")";
+    const std::string what =
+        mark ? describe_mark(*mark) : "not completed (" + terminal_safe(context.store->describe()) + ")";
     KLOCK_CHECK(write_stdout(escape_text(request.once) + ": " + what + "\n"));
   }
-  return marker ? k_exit_ok : tell_of_other_mark(context, lock, work);
+  return mark ? k_exit_ok : tell_of_other_mark(context, lock, work);
 }
 
 Result<int> act(const OnceRequest& request, const Context& context) {
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
-  KLOCK_TRY(cleared, clear_marker(*context.store, lock, work, context.deadline()));
+  KLOCK_TRY(cleared, clear_mark(*context.store, lock, work, context.deadline()));
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : tell_of_other_mark(context, lock, work);
 }

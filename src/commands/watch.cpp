@@ -30,7 +30,7 @@ constexpr Duration k_escape_patience = std::chrono::milliseconds(100);
 // The pause after a key has interrupted a query, so that fast typing does not flood the store.
 constexpr Duration k_quiet = std::chrono::milliseconds(200);
 
-// A call stores its report only every ten seconds.
+// An invocation stores its report only every ten seconds.
 constexpr Duration k_batches_interval = std::chrono::seconds(5);
 
 // Only a lock with shared holds can be a batch that is under way.

@@ -23,7 +23,7 @@ std::string report_head(const BatchReport& report, std::int64_t offset_ms) {
   json.add("id", report.id);
   json.add("user", report.user, k_longest_report_name);
   json.add("host", report.host, k_longest_report_name);
-  json.add("round", report.round);
+  json.add("round", report.key);
   json.add("start_ms", report.start_ms + offset_ms);
   json.add("time_ms", report.time_ms + offset_ms);
   json.add_unsigned("items", report.items);
@@ -51,10 +51,10 @@ std::int64_t report_time(const StoredJson& json, const char* member) {
 
 }  // namespace
 
-std::vector<MarkerName> as_markers(const std::vector<ReportName>& names) {
-  std::vector<MarkerName> markers;
-  for (const ReportName& name : names) markers.push_back(name.as_marker());
-  return markers;
+std::vector<MarkName> as_marks(const std::vector<ReportName>& names) {
+  std::vector<MarkName> marks;
+  for (const ReportName& name : names) marks.push_back(name.as_mark());
+  return marks;
 }
 
 std::optional<Milliseconds> report_life(std::string_view place) {
@@ -78,7 +78,7 @@ std::string report_text(const BatchReport& report, const LockName& batch, std::i
       json.add("item", job_field(shortened(failure.item, longest)));
       json.add("cause", job_field(shortened(failure.cause, longest)));
       json.add("lock", failure.lock.substr(batch.name.size() + 1));
-      if (failure.key != report.round) json.add("key", failure.key);
+      if (failure.key != report.key) json.add("key", failure.key);
       if (failure.host != report.host) json.add("host", failure.host, k_longest_report_name);
       json.add("time_ms", failure.time_ms + offset_ms);
       if (failure.mark_ms != 0) json.add("mark_ms", failure.mark_ms);
@@ -105,7 +105,7 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
   BatchReport report{.id = head.text("id"),
                      .user = head.text("user"),
                      .host = head.text("host"),
-                     .round = head.text("round"),
+                     .key = head.text("round"),
                      .start_ms = report_time(head, "start_ms"),
                      .time_ms = report_time(head, "time_ms"),
                      .items = count("items"),
@@ -124,13 +124,13 @@ std::optional<BatchReport> parse_report(std::string_view text, const LockName& b
     if (lock.empty()) return std::nullopt;
     report.failures.push_back(
         {job_text(line.text("item")), job_text(line.text("cause")), batch.name + ':' + lock,
-         line.has("key") ? line.text("key") : report.round + line.text("version"),
+         line.has("key") ? line.text("key") : report.key + line.text("version"),
          line.has("host") ? line.text("host") : report.host, report_time(line, "time_ms"),
          shortened(job_text(line.text("output")), k_longest_output), job_text(line.text("file")),
          line.number("mark_ms")});
   }
   const bool is_whole = head.number("report") == k_report_format && head.has("items") && head.has("done") &&
-                        !report.round.empty() && count("listed") == report.failures.size();
+                        !report.key.empty() && count("listed") == report.failures.size();
   const bool adds_up = report.done + report.failed <= report.items && report.done_here <= report.done &&
                        (report.is_kept || report.failures.size() <= report.failed);
   return is_whole && adds_up ? std::optional(std::move(report)) : std::nullopt;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The report that a call of `klock each` stores about itself. This is a stored format, which "Reports of
-// batches" in src/INTERNALS.md defines. All functions are pure.
+// The report that an invocation of `klock each` stores about itself. This is a stored format, which "Reports
+// of batches" in src/INTERNALS.md defines. All functions are pure.
 #pragma once
 
 #include "lease/facets.hpp"
@@ -15,19 +15,19 @@ inline constexpr std::size_t k_longest_output =
     k_output_lines * (k_longest_output_line + 1) - 1;  // of ItemFailure::output
 
 // A last report has one of two places, according to whether it has failures. The former also keeps the
-// failures of earlier calls; see kept_report().
+// failures of earlier invocations; see kept_report().
 inline constexpr char k_report_with_failures[] = "failed";
 inline constexpr char k_report_without_failures[] = "other";
 
 struct ReportName {
   LockName batch;
-  std::string place;  // one of those two; for a running report, the id of the call's hold
+  std::string place;  // one of those two; for a running report, the id of the invocation's hold
 
-  // On a server a report is a marker, under a key that --once refuses.
-  MarkerName as_marker() const { return {batch, " report " + place}; }
+  // On a server a report is a mark, under a key that --once refuses.
+  MarkName as_mark() const { return {batch, " report " + place}; }
 };
 
-std::vector<MarkerName> as_markers(const std::vector<ReportName>& names);
+std::vector<MarkName> as_marks(const std::vector<ReportName>& names);
 
 // How long a report in `place` is kept after its last write. nullopt: no report can have that place.
 std::optional<Milliseconds> report_life(std::string_view place);
@@ -62,20 +62,20 @@ struct ItemFailure {
 
 // All texts of a stored report are untrusted, and its times are by the store's clock.
 struct BatchReport {
-  std::string id;  // of the call's hold
+  std::string id;  // of the invocation's hold
   std::string user, host;
-  std::string round;
-  std::int64_t start_ms = 0, time_ms = 0;  // of the call's hold, and of the write
+  std::string key;
+  std::int64_t start_ms = 0, time_ms = 0;  // of the invocation's hold, and of the write
   std::size_t items = 0, done = 0, done_here = 0;
   std::size_t failed_here = 0;
   std::size_t failed = 0;  // the part of `failed_here` that is not known to be done since
-  bool only_left = false;  // the call has ended with status 75
+  bool only_left = false;  // the invocation has ended with status 75
   std::optional<Estimate> estimate = {};
   std::vector<ItemFailure> failures = {};  // the last k_most_failures of `failed`, the oldest first
-  // `failures` are those of all calls, and outlast a success. Only then do the two numbers count.
+  // `failures` are those of all invocations, and outlast a success. Only then do the two numbers count.
   bool is_kept = false;
   std::size_t unlisted = 0;     // failures without room in the report
-  std::size_t most_failed = 0;  // a successful call with so many items can end those
+  std::size_t most_failed = 0;  // a successful invocation with so many items can end those
 
   bool operator==(const BatchReport&) const = default;
   std::size_t dropped() const { return is_kept ? unlisted : failed - failures.size(); }

@@ -22,15 +22,15 @@ BatchCounts counts_of_running(const BatchReports& reports) {
   for (const BatchReport& report : reports.running) {
     const BatchCounts counts{report.items, report.done,
                              report.estimate ? report.estimate->remaining_at(reports.now_ms) : std::nullopt};
-    BatchCounts& best = lists.try_emplace({report.round, report.items}, counts).first->second;
+    BatchCounts& best = lists.try_emplace({report.key, report.items}, counts).first->second;
     if (counts.done > best.done || (counts.done == best.done && !best.remaining)) best = counts;
   }
   const auto undone = [](const auto& list) { return list.second.items - list.second.done; };
   return std::ranges::max_element(lists, {}, undone)->second;
 }
 
-// A later run without a report, such as that of a killed call, must not be hidden.
-std::optional<JobRun> left_call_of(const BatchReport& report, const JobStatus& job) {
+// A later run without a report, such as that of a killed invocation, must not be hidden.
+std::optional<JobRun> left_invocation_of(const BatchReport& report, const JobStatus& job) {
   const bool has_later_run = !job.runs.empty() && job.runs.front().start_ms > report.time_ms;
   if (!report.only_left || has_later_run || is_of_failed_run(report, job)) return std::nullopt;
   return JobRun{.id = report.id,
@@ -77,17 +77,17 @@ BatchReports parse_reports(const LockName& batch, const std::vector<Holder>& hol
   for (std::size_t i = 0; i < stored.size(); ++i)
     if (auto report = parse_report(stored[i].text, batch))
       (i < k_last_reports ? reports.last : reports.running).push_back(*std::move(report));
-  // A call stores its last report just before its release.
-  const auto is_call = [&](const Holder& holder) {
+  // An invocation stores its last report just before its release.
+  const auto is_invocation = [&](const Holder& holder) {
     return holder.shares && !holder.cooldown &&
            std::ranges::count(reports.last, holder.id, &BatchReport::id) == 0;
   };
-  reports.is_under_way = !reports.running.empty() || std::ranges::any_of(holders, is_call);
+  reports.is_under_way = !reports.running.empty() || std::ranges::any_of(holders, is_invocation);
   return reports;
 }
 
-// Another call may succeed between the report and the release of a call that fails. The record then has the
-// failure as the last result.
+// Another invocation may succeed between the report and the release of an invocation that fails. The record
+// then has the failure as the last result.
 bool is_outdated(const BatchReport& report, const JobStatus& job, bool has_failures) {
   const bool outlasts_success = report.is_kept && (has_failures || report.unlisted > 0);
   const bool is_recent = job.first_start_ms && job.first_start_ms <= report.time_ms &&
@@ -108,17 +108,18 @@ std::vector<ItemFailure> distinct_failures(const BatchReports& reports) {
   return newest_of_each_item(std::move(failures));
 }
 
-BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call,
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& invocation,
                         std::vector<ItemFailure> failures) {
-  BatchReport next = call.failed > 0 ? call : *kept;
+  BatchReport next = invocation.failed > 0 ? invocation : *kept;
   next.estimate.reset();
   std::ranges::reverse(failures);
   failures = newest_of_each_item(std::move(failures));
   const std::size_t listed = std::min(failures.size(), k_most_failures);
-  next.unlisted = std::max({kept ? kept->dropped() : 0, call.dropped(), failures.size() - listed});
+  next.unlisted = std::max({kept ? kept->dropped() : 0, invocation.dropped(), failures.size() - listed});
   next.most_failed = std::max({kept && kept->dropped() > 0 ? std::max(kept->most_failed, kept->failed) : 0,
-                               call.failed, failures.size()});
-  next.unlisted = remaining_unlisted(next.unlisted, listed, next.most_failed, {call.items, call.done});
+                               invocation.failed, failures.size()});
+  next.unlisted =
+      remaining_unlisted(next.unlisted, listed, next.most_failed, {invocation.items, invocation.done});
   next.failures.assign(failures.rend() - static_cast<std::ptrdiff_t>(listed), failures.rend());
   next.is_kept = listed + next.unlisted > 0;
   if (!next.is_kept) next.failed = 0;
@@ -138,7 +139,7 @@ std::string merge_reports(const ReportName& name, const std::string& one, const 
 
 void add_batch(BatchStatus& batch, BatchStatus other) {
   if (other.has_running_report() && !batch.has_running_report()) batch.counts = other.counts;
-  batch.done_by_call.merge(other.done_by_call);
+  batch.done_by_invocation.merge(other.done_by_invocation);
   batch.is_under_way |= other.is_under_way;
   batch.failed += other.failed;
   std::ranges::move(other.failures, std::back_inserter(batch.failures));
@@ -153,7 +154,7 @@ std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector
   std::size_t dropped = 0, most_failed = 0;
   for (const BatchReport& report : reports.running) {
     dropped = std::max(dropped, report.dropped());
-    batch.done_by_call[report.id] = report.done_here;
+    batch.done_by_invocation[report.id] = report.done_here;
   }
   for (const BatchReport& report : reports.last) {
     dropped = std::max(dropped, report.dropped());
@@ -167,7 +168,7 @@ std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector
   } else if (!reports.is_under_way) {
     const BatchReport& newest = *std::ranges::max_element(reports.last, {}, &BatchReport::time_ms);
     batch.counts = {newest.items, newest.done};
-    batch.left_call = left_call_of(newest, job);
+    batch.left_invocation = left_invocation_of(newest, job);
   }
   if (batch.counts) dropped = remaining_unlisted(dropped, failures.size(), most_failed, *batch.counts);
   batch.failed = failures.size() + dropped;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// What others see of a batch: the reports of its calls, combined. All functions are pure.
+// What others see of a batch: the reports of its invocations, combined. All functions are pure.
 #pragma once
 
 #include "jobs/batch_report.hpp"
@@ -12,9 +12,9 @@ namespace klock {
 struct JobStatus;
 
 struct BatchReports {
-  std::vector<BatchReport> running = {};  // of the calls that hold the batch's name
+  std::vector<BatchReport> running = {};  // of the invocations that hold the batch's name
   std::vector<BatchReport> last = {};
-  bool is_under_way = false;  // a call holds the name, with or without a report
+  bool is_under_way = false;  // an invocation holds the name, with or without a report
   std::int64_t now_ms = 0;    // by the store's clock
 };
 
@@ -24,18 +24,20 @@ struct BatchCounts {
 };
 
 struct BatchStatus {
-  // nullopt while the calls under way have no report: they are new, or of another user.
+  // nullopt while the invocations under way have no report: they are new, or of another user.
   std::optional<BatchCounts> counts = {};
   std::size_t failed = 0;                  // includes the failures that are not listed
   std::vector<ItemFailure> failures = {};  // at most k_most_failures, the newest first
   bool is_under_way = false;
-  std::map<std::string, std::size_t> done_by_call = {};  // for each running report, by the id of its hold
-  std::optional<JobRun> left_call = {};  // the last call, if that has only left items, and so has no result
+  std::map<std::string, std::size_t> done_by_invocation =
+      {};  // for each running report, by the id of its hold
+  std::optional<JobRun> left_invocation =
+      {};                     // the last invocation, if that has only left items, and so has no result
   bool is_mended = false;     // items have failed in the job's last run, and all of them have been done since
   bool has_last_run = false;  // a report is that of the job's last run, which has failed
   std::string dismissal = {};  // the command that dismisses the failures; only app/reports sets it
 
-  bool has_running_report() const { return !done_by_call.empty(); }
+  bool has_running_report() const { return !done_by_invocation.empty(); }
 };
 
 using Batches = std::map<std::string, BatchStatus>;  // by the keys of their locks
@@ -60,8 +62,8 @@ void drop_outdated(BatchReports& reports, const JobStatus& job, bool has_failure
 std::vector<ItemFailure> distinct_failures(const BatchReports& reports);
 
 // The report that follows `kept` in the place k_report_with_failures. `failures` are those of both reports
-// that are not over. Precondition: `kept` is set, or `call` has a failure.
-BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& call,
+// that are not over. Precondition: `kept` is set, or `invocation` has a failure.
+BatchReport kept_report(const std::optional<BatchReport>& kept, const BatchReport& invocation,
                         std::vector<ItemFailure> failures);
 
 // One text for the report `name` from those of two directories: the newer one, with the failures of both.
@@ -71,8 +73,8 @@ std::string merge_reports(const ReportName& name, const std::string& one, const 
 std::optional<BatchStatus> batch_status(const BatchReports& reports, std::vector<ItemFailure> failures,
                                         const JobStatus& job);
 
-// Adds the batch of another user that has the same name. The counts are those of a running call, and else
-// stay.
+// Adds the batch of another user that has the same name. The counts are those of a running invocation, and
+// else stay.
 void add_batch(BatchStatus& batch, BatchStatus other);
 
 }  // namespace klock

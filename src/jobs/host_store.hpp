@@ -10,8 +10,8 @@
 
 namespace klock {
 
-// Shows the jobs, pauses, markers and reports of all directories of one user, and the locks of the host. Of
-// the requests that write, it has only those that forget a job, dismiss its failures, or drain a call.
+// Shows the jobs, pauses, marks and reports of all directories of one user, and the locks of the host. Of
+// the requests that write, it has only those that forget a job, dismiss its failures, or drain an invocation.
 struct UserStore {
   uid_t uid;
   std::unique_ptr<LockStore> store;  // must not outlive the HostStore
@@ -20,7 +20,7 @@ struct UserStore {
 struct OtherMarks {
   uid_t uid;
   std::string directory;
-  BriefMarkers markers;  // one for each name that was asked for
+  BriefMarks marks;  // one for each name that was asked for
 };
 
 // A state directory that an answer has left out.
@@ -53,8 +53,8 @@ class HostStore {
   // A store for `user`, or else for each user, who has a wanted job in another directory than ours. Only root
   // gets those of other users.
   virtual std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) = 0;
-  // The other directories that have any of `markers`: our user's, and with `of_all_users` all.
-  virtual std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) = 0;
+  // The other directories that have any of `marks`: our user's, and with `of_all_users` all.
+  virtual std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) = 0;
 
   // The directories that requests have left out since the last call, but each only once. One that is gone
   // counts only for its expected jobs.

@@ -40,7 +40,7 @@ std::string fields_from_id(const Event& event, std::string_view reason, bool has
   return event.id + '\t' + job_field(reason) + '\t' + field_of_time(has_expect ? job.expect : std::nullopt) +
          '\t' + job_field(event.who.user) + '\t' + job_field(event.who.host) + '\t' +
          job_field(event.lock.key) + '\t' + (job.is_named ? "N" : "") + (job.is_reader ? "R" : "") +
-         (job.ends_late ? "L" : "") + (event.found_done ? "U" : "") + (job.is_call ? "B" : "");
+         (job.ends_late ? "L" : "") + (event.found_done ? "U" : "") + (job.is_invocation ? "B" : "");
 }
 
 JobLine::Kind kind_of_line(EventKind event, std::string_view result, std::string_view id, bool found_done,
@@ -163,7 +163,7 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
       .file = file,
       .is_named = flags.find('N') != flags.npos,
       .is_reader = flags.find('R') != flags.npos,
-      .is_call = flags.find('B') != flags.npos,
+      .is_invocation = flags.find('B') != flags.npos,
       .ends_late = flags.find('L') != flags.npos};
 }
 

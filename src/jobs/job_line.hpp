@@ -70,7 +70,7 @@ struct JobLine {
   std::optional<Milliseconds> held, expect;
   // Only the starts and ends of one run share an `id`. `hold` is the id of the run's hold.
   std::string_view text, id, hold, output_of, reason, user, host, key, file;
-  bool is_named = false, is_reader = false, is_call = false, ends_late = false;  // see JobRef
+  bool is_named = false, is_reader = false, is_invocation = false, ends_late = false;  // see JobRef
 
   bool is_start() const { return kind == Kind::start; }
   bool has_result() const { return result != RunResult::none; }

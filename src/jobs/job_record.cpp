@@ -22,7 +22,7 @@ struct JobSummary {
   std::map<std::string_view, std::size_t> outputs;
   std::vector<RunLines> ended, open;  // the newest first
   std::optional<RunLines> success, failure;
-  std::optional<std::size_t> first, last, expect, pause, dismissal, call;
+  std::optional<std::size_t> first, last, expect, pause, dismissal, invocation;
 };
 
 void add_to_run(JobSummary& summary, const std::vector<JobLine>& lines, std::size_t i) {
@@ -40,7 +40,7 @@ JobSummary summarize_job(const std::vector<JobLine>& lines, bool with_readers) {
       summary.dismissal = i;
       continue;
     }
-    if (line.is_call) summary.call = i;
+    if (line.is_invocation) summary.invocation = i;
     (line.kind == JobLine::Kind::pause ? summary.pause : summary.last) = i;
     if (line.expect) summary.expect = i;
     if (line.kind == JobLine::Kind::pause || (line.is_reader && !with_readers)) continue;
@@ -108,8 +108,8 @@ std::string shortened_job(std::string_view text) {
     std::ranges::for_each(summary.ended, keep);
     std::ranges::for_each(summary.open, keep);
     if (summary.success) keep(*summary.success);
-    for (const auto& line :
-         {summary.first, summary.last, summary.expect, summary.pause, summary.dismissal, summary.call}) {
+    for (const auto& line : {summary.first, summary.last, summary.expect, summary.pause, summary.dismissal,
+                             summary.invocation}) {
       if (!line) continue;
       kept.insert(*line);
       // A start must keep its end, or the run would look open.
@@ -153,7 +153,7 @@ JobRecord parse_job(std::string_view text) {
     record.success_place = summary.success->place;
   }
   record.dismissal_place = summary.dismissal;
-  record.is_batch = summary.call.has_value();
+  record.is_batch = summary.invocation.has_value();
   if (summary.first) record.first_start_ms = start_in_line(lines[*summary.first]);
   if (summary.pause) {
     const JobLine& pause = lines[*summary.pause];

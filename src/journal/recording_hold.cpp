@@ -133,7 +133,7 @@ void RecordingHold::record_renewal(const Renewal& renewal) {
 
 Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt interrupt) {
   if (extend == Extend::no) return inner_->confirm(deadline, interrupt);
-  // An item may be taken ahead, and a dead call's guard logs no end for one that has not started.
+  // An item may be taken ahead, and a dead invocation's guard logs no end for one that has not started.
   if (!claim_.is_item) record_start();
   auto renewal = inner_->renew(deadline, interrupt);
   if (renewal) record_renewal(*renewal);

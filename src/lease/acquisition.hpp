@@ -25,7 +25,7 @@ struct Busy {
 };
 // The work is done already (Claim::once): nothing is held.
 struct Completed {
-  Marker marker;
+  Mark mark;
 };
 using Attempt = std::variant<Lease, Busy, Completed, Interrupted>;
 
@@ -48,7 +48,7 @@ class Acquisition {
 
   // Takes the lock if it is free and no waiter is ahead of us. A success whose reply was lost is recognised
   // by the token. After Busy with `enqueue` we are in the queue, and a later attempt keeps our place, even
-  // over a new connection. Without `enqueue`, or if the queue is `full`, nothing is left behind. The marker
+  // over a new connection. Without `enqueue`, or if the queue is `full`, nothing is left behind. The mark
   // of Claim::once is checked in the same atomic step. Errors: unreachable (LOADING and the like are retried
   // until `deadline`), refused, protocol, system, unsafe (Claim::wait_replicas; the lock is released again),
   // config (the lock is held with a different Claim::slots, or an ancestor holds it shared and we want it

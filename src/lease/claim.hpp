@@ -38,7 +38,7 @@ struct ProcessInfo {
   bool has_result = false;
   bool replaceable = false;  // the run was started with --replace, so a newer such run may stop it
   bool maintenance = false;  // the hold is of `acquire --for`; its pid is 0
-  bool is_reader = false;    // the hold is shared, and is not that of a call of `klock each`
+  bool is_reader = false;    // the hold is shared, and is not that of an invocation of `klock each`
   bool by_pattern = false;   // only for the sender of a pause: it has selected the job by a pattern
 };
 
@@ -52,13 +52,13 @@ struct Token {
   std::string id() const { return value.substr(0, k_id_size); }
 };
 
-// Work that is to be done only once (--once): it is skipped if the store has a marker for `key`.
+// Work that is to be done only once (--once): it is skipped if the store has a mark for `key`.
 struct Once {
   std::string key;
-  Duration keep{};         // how long the marker lives
+  Duration keep{};         // how long the mark lives
   std::string typed = {};  // `key` as the user typed it, before its spelling was normalised
-  bool is_fixed = false;   // the user has chosen `keep`, so the marker is never extended
-  bool replaces = false;   // a marker does not skip the work, as the holder means to remove it
+  bool is_fixed = false;   // the user has chosen `keep`, so the mark is never extended
+  bool replaces = false;   // a mark does not skip the work, as the holder means to remove it
 };
 
 // How the command of a run ended, for the statistics. none: no command was started, or the hold is not a
@@ -72,9 +72,9 @@ struct JobRef {
   std::string name;                                      // of the lock or its pool, or from --job
   std::optional<std::chrono::milliseconds> expect = {};  // --expect; nullopt leaves the stored value alone
   bool is_named = false;                                 // by --job, so the job has a pause of its own
-  bool is_reader = false;  // the run does not count in a job with an expectation
-  bool is_call = false;    // of `klock each`, so the job is a batch
-  bool ends_late = false;  // the run's end is recorded only after its release; a store sets this
+  bool is_reader = false;      // the run does not count in a job with an expectation
+  bool is_invocation = false;  // of `klock each`, so the job is a batch
+  bool ends_late = false;      // the run's end is recorded only after its release; a store sets this
   // How long a release that has succeeded may then wait to record the end, even past its deadline.
   Duration time_to_record{};
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
+// The parts of a store that locking does not need: the marks of --once, the newest request of --latest, the
 // history, the jobs, the reports of batches, the other users of a host, the checks of `klock doctor`, and the
 // reuse of connections. LockStore hands them out. Every call returns by its deadline.
 #pragma once
@@ -23,49 +23,48 @@ struct ReportName;
 struct StoredJobs;
 struct StoredReport;
 
-struct MarkerName {
+struct MarkName {
   LockName lock;
   std::string key;
 };
 
-// The marker of Claim::once.
-struct NewMarker {
+// The mark of Claim::once.
+struct NewMark {
   const Claim& claim;
   std::string note = {};
 };
 
-using BriefMarkers = std::vector<std::optional<BriefMarker>>;  // nullopt: there is no such marker
+using BriefMarks = std::vector<std::optional<BriefMark>>;  // nullopt: there is no such mark
 
-// The markers of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
-class MarkerStore {
+// The marks of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
+class MarkStore {
  public:
-  virtual ~MarkerStore() = default;
+  virtual ~MarkStore() = default;
 
-  // nullopt: there is no such marker.
-  virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
-                                               Instant deadline) = 0;
-  // One element for each of `markers`, in their order. A server gets one request for all.
-  virtual Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
-                                            Interrupt interrupt) = 0;
+  // nullopt: there is no such mark.
+  virtual Result<std::optional<Mark>> mark(const LockName& lock, const std::string& key,
+                                           Instant deadline) = 0;
+  // One element for each of `marks`, in their order. A server gets one request for all.
+  virtual Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant deadline,
+                                        Interrupt interrupt) = 0;
 
-  // Checks that a marker can be written, where a hold does not prove that. Errors: refused, system.
-  virtual Status prepare_markers() { return {}; }
-  // Writes those of `markers` that do not exist, without a hold. A server gets one request for all. After an
+  // Checks that a mark can be written, where a hold does not prove that. Errors: refused, system.
+  virtual Status prepare_marks() { return {}; }
+  // Writes those of `marks` that do not exist, without a hold. A server gets one request for all. After an
   // error, some may be written.
-  virtual Status add_markers(const std::vector<NewMarker>& markers, Instant deadline,
-                             Interrupt interrupt) = 0;
-  // Completes the markers that releases with Claim::is_item have written: a crash may undo them until then.
-  virtual void flush_markers() {}
-  // Lets those of `markers` last for `keep` from now that have less than k_marker_due left, and are not
-  // Marker::is_fixed. Never brings back a marker that is gone.
-  virtual Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
-                                Interrupt interrupt) = 0;
+  virtual Status add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) = 0;
+  // Completes the marks that releases with Claim::is_item have written: a crash may undo them until then.
+  virtual void flush_marks() {}
+  // Lets those of `marks` last for `keep` from now that have less than k_mark_due left, and are not
+  // Mark::is_fixed. Never brings back a mark that is gone.
+  virtual Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
+                              Interrupt interrupt) = 0;
 
-  // False: there was no such marker.
-  virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
-  // Removes those of `markers` that exist. A server gets one request for all. After an error, some may be
-  // gone. Precondition: read_markers() has succeeded.
-  virtual Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) = 0;
+  // False: there was no such mark.
+  virtual Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) = 0;
+  // Removes those of `marks` that exist. A server gets one request for all. After an error, some may be
+  // gone. Precondition: read_marks() has succeeded.
+  virtual Status clear_marks(const std::vector<MarkName>& marks, Instant deadline) = 0;
 };
 
 // Remembers the newest request of --latest for each lock. The record outlives the request, because an older
@@ -188,7 +187,7 @@ class Connections {
 
 // Each pointer lives as long as its store. nullptr: the store lacks that facet.
 struct Facets {
-  MarkerStore* markers = nullptr;
+  MarkStore* marks = nullptr;
   History* history = nullptr;
   Diagnostics* diagnostics = nullptr;
   NewestStore* newest = nullptr;

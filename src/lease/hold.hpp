@@ -17,8 +17,6 @@
 
 namespace klock {
 
-class Pipelined;
-
 // A confirmed hold. `deadline` is safe: the store cannot give the lock to anyone else before it, as it is
 // counted from before the request was sent, less the drift allowance (1 % + 2 ms). `deadline` is k_never if
 // the hold needs no renewal (kernel locks).
@@ -67,11 +65,11 @@ struct HoldEnd {
   // released: the work has ended. gave_up: the hold was not used. lost: see Hold::release_as_lost().
   EventKind kind = EventKind::gave_up;
   std::string reason = {};
-  bool succeeded = false;     // whether the statistics count a started command as a success or a failure
-  bool write_marker = false;  // marks Claim::once as completed in the same step, if the hold is still ours
-  bool found_done = false;    // the check of --unless has found the work done: a success of the job
-  std::string note = {};      // for that marker; see Marker::note
-  bool is_quiet = false;      // for Claim::is_item: the log gets nothing, unless the release was forced
+  bool succeeded = false;   // whether the statistics count a started command as a success or a failure
+  bool write_mark = false;  // marks Claim::once as completed in the same step, if the hold is still ours
+  bool found_done = false;  // the check of --unless has found the work done: a success of the job
+  std::string note = {};    // for that mark; see Mark::note
+  bool is_quiet = false;    // for Claim::is_item: the log gets nothing, unless the release was forced
 };
 
 // done: our hold has ended. not_mine: somebody else has the lock. gone: our hold was missing, and no other
@@ -82,7 +80,7 @@ struct ReleaseResult {
   Released status = Released::done;
   // A stop request that the release has found. A short hold may not have seen the request before.
   std::optional<StopRequest> stop = {};
-  Status marker = {};  // an error: the lock is released, but the marker could not be written
+  Status mark = {};  // an error: the lock is released, but the mark could not be written
   // True if the lock stays held, because runs that have joined the hold have not released yet. Only a store
   // without Capabilities::logs_events reports this.
   bool kept_by_joined = false;
@@ -91,6 +89,8 @@ struct ReleaseResult {
   bool is_assumed = false;
   bool reclaimed = false;  // the store had forgotten the hold, which was restored first (Claim::reclaim)
 };
+
+class Pipelined;
 
 // One hold in a store. It comes from Acquisition::take_hold(), or from LockStore::attach() for a process that
 // knows only the token (an "attached" hold).
@@ -155,6 +155,20 @@ class Hold {
   // The descriptors that keep a kernel lock alive; the guard must keep them open too. There are at most two,
   // and -1 means none. After a renewal the same numbers may refer to other files.
   virtual std::vector<int> descriptors() const { return {}; }
+};
+
+// What a hold with ConnectionUse::always_shared implements. Only a HoldRequest, the one request for many
+// holds, can use it.
+class Pipelined {
+ public:
+  virtual ~Pipelined() = default;
+
+ private:
+  friend class HoldRequest;
+  // These add the first try of Hold::check() or Hold::release() to the store's pipeline, and do not block.
+  // That call sends the pipeline if it is the first, and otherwise finds its answer.
+  virtual void queue_check(Hold::Extend extend) = 0;
+  virtual void queue_release(const HoldEnd& end) = 0;
 };
 
 // What the statistics count for a hold of `claim`; see Hold::set_command_started().

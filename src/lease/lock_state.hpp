@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// What a store reports about a lock: its holders, its waiters and its markers.
+// What a store reports about a lock: its holders, its waiters and its marks.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -76,7 +76,7 @@ constexpr const char* occupancy_name(Occupancy occupancy) {
 }
 
 // Records that once-only work was completed (Once).
-struct Marker {
+struct Mark {
   std::string key;
   ProcessInfo who;                         // who completed the work
   std::int64_t since_wall_ms = 0;          // 0: unknown
@@ -87,18 +87,18 @@ struct Marker {
   bool binds_all_users = false;  // of a pause in the default store: it is root's, and we are another user
 };
 
-// The parts of a Marker that are quick to read.
-struct BriefMarker {
+// The parts of a Mark that are quick to read.
+struct BriefMark {
   std::int64_t since_wall_ms = 0;
   std::string note = {};
 };
 
-// A marker is extended once less than this is left. So a job that finds it every minute writes once a day.
-inline constexpr Milliseconds k_marker_due = std::chrono::days(29);
+// A mark is extended once less than this is left. So a job that finds it every minute writes once a day.
+inline constexpr Milliseconds k_mark_due = std::chrono::days(29);
 
-// A pause is stored as a marker, under a key that --once refuses. While it lasts, only nested runs get the
+// A pause is stored as a mark, under a key that --once refuses. While it lasts, only nested runs get the
 // lock.
-using Pause = Marker;
+using Pause = Mark;
 inline constexpr char k_pause_key[] = " pause";
 inline constexpr char k_paused_reason[] = "it is paused";  // for the log
 

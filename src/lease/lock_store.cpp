@@ -33,7 +33,7 @@ Status LockStore::accepts(const Claim& claim) const {
   if (claim.mode == Mode::shared && can.no_shared) return refuse("--shared", can.no_shared);
   if (claim.mode == Mode::slots && can.no_slots) return refuse("--slots", can.no_slots);
   if (claim.max_waiters && can.no_queue) return refuse("--max-waiters", can.no_queue);
-  if (claim.once && can.no_markers) return refuse("--once", can.no_markers);
+  if (claim.once && can.no_marks) return refuse("--once", can.no_marks);
   return {};
 }
 
@@ -47,8 +47,8 @@ Result<std::vector<LockState>> LockStore::inspect_each(const std::vector<LockNam
   return states;
 }
 
-Result<MarkerStore*> LockStore::markers() {
-  if (MarkerStore* const markers = facets().markers) return markers;
+Result<MarkStore*> LockStore::marks() {
+  if (MarkStore* const marks = facets().marks) return marks;
   return failure(ErrorKind::usage, std::string(capabilities_.name) + " keeps no marks of --once",
                  "use redis:// or redis-sentinel://");
 }

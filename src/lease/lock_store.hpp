@@ -35,7 +35,7 @@ struct Capabilities {
   const char* no_shared = nullptr;
   const char* no_slots = nullptr;
   const char* no_queue = nullptr;
-  const char* no_markers = nullptr;
+  const char* no_marks = nullptr;
   const char* no_replicas = nullptr;
 };
 
@@ -121,9 +121,9 @@ class LockStore {
 
   // A store overrides facets(); callers use the other three functions, or the other members of Facets. If the
   // store lacks the facet, history() and diagnostics() return a stand-in that gives empty answers, and
-  // markers() fails (usage).
+  // marks() fails (usage).
   virtual Facets facets() { return {}; }
-  Result<MarkerStore*> markers();
+  Result<MarkStore*> marks();
   History& history();
   Diagnostics& diagnostics();
 

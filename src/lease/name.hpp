@@ -16,7 +16,7 @@ struct LockName {
   std::string key;
   // `typed` and `typed_key` are empty unless the user typed the name differently from its normal spelling.
   std::string typed = {};
-  std::string typed_key = {};  // the prefix and `typed`, under which a marker may be stored
+  std::string typed_key = {};  // the prefix and `typed`, under which a mark may be stored
 
   std::string file = {};  // when inspecting a lock of `klock flock`: the real path of the locked file
 

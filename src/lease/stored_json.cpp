@@ -119,7 +119,7 @@ std::string_view quick_member(std::string_view json, std::string_view member) {
   return {};
 }
 
-BriefMarker brief_marker(std::string_view json) {
+BriefMark brief_mark(std::string_view json) {
   const auto since_ms = leading_number<std::int64_t>(quick_member(json, "since_ms"));
   return {since_ms != 0 ? since_ms : leading_number<std::int64_t>(quick_member(json, "since_us")) / 1000,
           std::string(quick_member(json, "note"))};

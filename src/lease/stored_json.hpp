@@ -42,8 +42,8 @@ class StoredJson {
 // are done. Returns the text from a number's first digit on, or a string up to its first quote; "" if it is
 // missing.
 std::string_view quick_member(std::string_view json, std::string_view member);
-// Reads the JSON of a marker, as any store writes it.
-BriefMarker brief_marker(std::string_view json);
+// Reads the JSON of a mark, as any store writes it.
+BriefMark brief_mark(std::string_view json);
 
 // Builds one object. The members keep the order in which they were first added, and the text has no spaces
 // between them: some readers only search it. Invalid UTF-8 becomes U+FFFD.

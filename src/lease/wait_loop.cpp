@@ -44,9 +44,9 @@ class Wait {
         if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
         continue;
       }
-      has_late_grant_ = policy_.await_marker && is_late_grant(*attempt, sent);
+      has_late_grant_ = policy_.await_mark && is_late_grant(*attempt, sent);
       if (!std::holds_alternative<Interrupted>(*attempt)) on_answer(BootClock::now() - sent);
-      if (has_late_grant_) continue;  // the next attempt renews the hold, unless the marker has come
+      if (has_late_grant_) continue;  // the next attempt renews the hold, unless the mark has come
       if (const auto* lease = std::get_if<Lease>(&*attempt)) return AcquireResult(*lease);
       if (std::holds_alternative<Interrupted>(*attempt)) return give_up(Interrupted{});
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
@@ -162,9 +162,9 @@ class Wait {
   }
 
   End leave_time_to_mark() {
-    while ((away_since_ || has_late_grant_) && policy_.await_marker) {
+    while ((away_since_ || has_late_grant_) && policy_.await_mark) {
       const Instant deadline = policy_.request_deadline(request_time_);
-      Status waited = policy_.await_marker(deadline, interrupt_);
+      Status waited = policy_.await_mark(deadline, interrupt_);
       if (is_raised(interrupt_)) return give_up(Interrupted{});
       if (waited) break;
       if (auto end = after_failure(std::move(waited).error(), deadline)) return end;

@@ -59,8 +59,8 @@ struct WaitPolicy {
 
   // Set with --once. Called before each attempt during an outage, and after a stalled store has granted the
   // lock. Fails while the store is away. Then blocks while a run whose lease has ended in the outage may
-  // still write its marker.
-  std::function<Status(Instant deadline, Interrupt interrupt)> await_marker = {};
+  // still write its mark.
+  std::function<Status(Instant deadline, Interrupt interrupt)> await_mark = {};
 
   // Called when the lock is found busy. Returns true if our own caller holds the lock, so that we would wait
   // for ourselves; the wait then ends with Busy at once. The check is costly, so a waiter makes it only from

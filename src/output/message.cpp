@@ -130,12 +130,12 @@ std::string describe_pause(const Pause& pause) {
   return pause.who.message.empty() ? text : text + ": " + escape_text(pause.who.message, 500);
 }
 
-std::string describe_marker(const Marker& marker) {
-  std::string text = "completed by " + describe_process(marker.who);
-  const std::string since = marker.since_wall_ms > 0 ? local_time(marker.since_wall_ms) : std::string();
+std::string describe_mark(const Mark& mark) {
+  std::string text = "completed by " + describe_process(mark.who);
+  const std::string since = mark.since_wall_ms > 0 ? local_time(mark.since_wall_ms) : std::string();
   append_part(text, " at ", since, "");
-  if (marker.expires_in) text += ", kept for " + human_duration(*marker.expires_in) + " more";
-  append_part(text, ": ", escape_text(marker.who.message, 500), "");
+  if (mark.expires_in) text += ", kept for " + human_duration(*mark.expires_in) + " more";
+  append_part(text, ": ", escape_text(mark.who.message, 500), "");
   return text;
 }
 

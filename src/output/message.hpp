@@ -49,9 +49,9 @@ std::string describe_stop_request(const StopRequest& request);
 // lock was released by its token".
 std::string describe_release(const StopRequest& request);
 std::string describe_process(const ProcessInfo& who);
-// Describes a marker of --once: "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for
+// Describes a mark of --once: "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for
 // 29d23h more".
-std::string describe_marker(const Marker& marker);
+std::string describe_mark(const Mark& mark);
 // "paused by ann@db1 until 2026-11-29 17:53:00: wrong prices"
 std::string describe_pause(const Pause& pause);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The JSON output of lock states and of --once markers. The functions are declared in output/state_text.hpp.
+// The JSON output of lock states and of --once marks. The functions are declared in output/state_text.hpp.
 #include "output/human_time.hpp"
 #include "output/json.hpp"
 #include "output/state_text.hpp"
@@ -74,15 +74,15 @@ std::string status_json(const std::vector<LockState>& states, const std::string&
   return indented(json);
 }
 
-std::string marker_json(const LockName& lock, const std::string& store, const std::string& once,
-                        const std::optional<Marker>& marker) {
-  const Marker known = marker.value_or(Marker{});
+std::string mark_json(const LockName& lock, const std::string& store, const std::string& once,
+                      const std::optional<Mark>& mark) {
+  const Mark known = mark.value_or(Mark{});
   const Json json{
       {"name", lock.name},
       {"key", lock.key},
       {"store", store},
       {"once", once},
-      {"completed", marker.has_value()},
+      {"completed", mark.has_value()},
       {"user", text_or_null(known.who.user)},
       {"host", text_or_null(known.who.host)},
       {"pid", pid_or_null(known.who.pid)},

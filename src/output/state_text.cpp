@@ -52,7 +52,7 @@ std::string holder_lines(const Holder& holder, const LockState& state, const Bat
   if (!holder.id.empty()) details = "id " + escape_text(holder.id, 64) + ", " + details;
   if (holder.fence != 0) details += ", fence " + std::to_string(holder.fence);
   details += servers_holding(holder, state);
-  if (const auto done = batch.done_by_call.find(holder.id); done != batch.done_by_call.end())
+  if (const auto done = batch.done_by_invocation.find(holder.id); done != batch.done_by_invocation.end())
     details += "; has done " + std::to_string(done->second) + (done->second == 1 ? " item" : " items");
   if (holder.unrenewed_for()) details += "\n    " + describe_unrenewed(holder);
   if (holder.stop) details += "\n    stop requested: " + describe_release(*holder.stop);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Formats lock states as text and JSON for `klock status` and `klock list`, and a marker as JSON.
+// Formats lock states as text and JSON for `klock status` and `klock list`, and a mark as JSON.
 #pragma once
 
 #include "jobs/batch_status.hpp"
@@ -14,8 +14,8 @@ namespace klock {
 // The text of `klock status`: for each lock one line with its state, then indented lines for its holders and
 // waiters.
 std::string status_text(const std::vector<LockState>& states, const std::string& store);
-// The same for a batch. `lines` come before the holders, and each call is shown with the items that it has
-// done.
+// The same for a batch. `lines` come before the holders, and each invocation is shown with the items that it
+// has done.
 std::string status_text(const LockState& state, const std::string& store, const BatchStatus& batch,
                         const std::vector<std::string>& lines);
 
@@ -25,8 +25,8 @@ std::string status_json(const std::vector<LockState>& states, const std::string&
                         const Batches* batches = nullptr);
 
 // The documented JSON object of `klock once show --json`, ending in a newline. Invalid UTF-8 is replaced.
-std::string marker_json(const LockName& lock, const std::string& store, const std::string& once,
-                        const std::optional<Marker>& marker);
+std::string mark_json(const LockName& lock, const std::string& store, const std::string& once,
+                      const std::optional<Mark>& mark);
 
 // The text of `klock list`: an aligned table with the header line NAME STATE HOLDER SINCE LEFT WAITERS.
 // Returns "" if there are no locks.

@@ -156,8 +156,8 @@ std::vector<FileLockUser> users_of(const std::string& file, Descriptors which, i
   };
   // A user may fork and end before we reach it, so a search without a result goes on with the new processes.
   std::set<pid_t> seen{getpid()};
-  for (std::size_t round = 0, known = 0; round < k_most_listings && users.empty() && known < seen.size();
-       ++round) {
+  for (std::size_t pass = 0, known = 0; pass < k_most_listings && users.empty() && known < seen.size();
+       ++pass) {
     known = seen.size();
     for (const pid_t pid : all_processes())
       if (seen.insert(pid).second) visit(pid);

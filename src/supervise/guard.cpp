@@ -185,8 +185,8 @@ void Guard::set_up() {
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
   socket_ = above_stdio(std::move(socket_));
-  for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
-    if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
+  for (int pass = 0; pass < 2 && (!signals_ || !timer_); ++pass) {
+    if (pass > 0) close_klock_descriptors();  // the first pass has run out of descriptors
     sigset_t heard = ending_signals();
     for (const int signal : {SIGCHLD, k_hurry_signal}) sigaddset(&heard, signal);
     signals_ = above_stdio(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));

@@ -39,7 +39,7 @@ std::vector<pid_t> own_descendants() {
     for (const pid_t child : tree.children_of(parent))
       if (seen.insert(child).second) found.push_back(child);
   };
-  for (std::size_t round = 0, next = 0; round < 2; ++round)
+  for (std::size_t pass = 0, next = 0; pass < 2; ++pass)
     for (add_children_of(getpid()); next < found.size(); ++next) add_children_of(found[next]);
   return found;
 }

@@ -26,7 +26,7 @@
 namespace klock {
 namespace {
 
-constexpr int k_most_rounds = 8;  // limits a search, as a command may make orphans without end
+constexpr int k_most_passes = 8;  // limits a search, as a command may make orphans without end
 
 std::string proc_path(pid_t pid) {
   return "/proc/" + std::to_string(pid);
@@ -97,9 +97,9 @@ std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& i
   std::set<pid_t> roots_children;
   std::vector<Descendant> queue;
   std::size_t next = 0;
-  // A process whose parent dies during the search becomes a child of `root`, so each round reads the children
+  // A process whose parent dies during the search becomes a child of `root`, so each pass reads the children
   // of `root` again.
-  for (int round = 0; round < k_most_rounds; ++round) {
+  for (int pass = 0; pass < k_most_passes; ++pass) {
     for (const pid_t pid : tree.children_of(root))
       if (roots_children.insert(pid).second) queue.push_back({pid, false, false});
     if (next == queue.size()) break;

@@ -25,7 +25,7 @@ enum class ErrorKind {
   bad_input,    // the FD of `flock`, or the list of `each`       65
   no_file,      // `klock flock`: FILE cannot be opened           66
   no_room,      // a file cannot be created or written            73
-  unmarked,     // work has succeeded, but has no marker          74
+  unmarked,     // work has succeeded, but has no mark          74
   system,       // an operating system call failed                71
   internal      // a fault of klock itself                        70
 };

@@ -23,8 +23,8 @@ class ClaimConformance : public StoreConformance {
     EXPECT_TRUE(attempt) << attempt.error().what;
     return attempt && std::holds_alternative<Completed>(*attempt);
   }
-  std::optional<Marker> marker(const std::string& key) {
-    auto found = store_->markers().value()->marker(claim_of("n").lock, key, soon());
+  std::optional<Mark> mark(const std::string& key) {
+    auto found = store_->marks().value()->mark(claim_of("n").lock, key, soon());
     EXPECT_TRUE(found) << found.error().what;
     return found ? *found : std::nullopt;
   }
@@ -48,7 +48,7 @@ TEST_P(FullClaimConformance, CompletedWorkIsNotDoneAgain) {
   const auto attempt = again->attempt(true, soon(), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   ASSERT_TRUE(std::holds_alternative<Completed>(*attempt));
-  const Marker& done = std::get<Completed>(*attempt).marker;
+  const Mark& done = std::get<Completed>(*attempt).mark;
   EXPECT_EQ(done.key, "2026-11-30");
   EXPECT_EQ(done.who.pid, getpid());
   EXPECT_EQ(done.who.message, "message of n");
@@ -62,23 +62,23 @@ TEST_P(FullClaimConformance, CompletedWorkIsNotDoneAgain) {
   auto other = contend(*store_, once("2026-12-01"));
   EXPECT_TRUE(take(*other)) << "another key";
   EXPECT_EQ(*other->release(soon(), {}), Released::done);
-  EXPECT_FALSE(marker("2026-12-01")) << "released, not completed";
-  ASSERT_TRUE(marker("2026-11-30"));
-  EXPECT_EQ(marker("2026-11-30")->who.program, "conformance");
-  EXPECT_TRUE(*store_->markers().value()->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
-  EXPECT_FALSE(*store_->markers().value()->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
-  EXPECT_FALSE(marker("2026-11-30"));
+  EXPECT_FALSE(mark("2026-12-01")) << "released, not completed";
+  ASSERT_TRUE(mark("2026-11-30"));
+  EXPECT_EQ(mark("2026-11-30")->who.program, "conformance");
+  EXPECT_TRUE(*store_->marks().value()->clear_mark(claim_of("n").lock, "2026-11-30", soon()));
+  EXPECT_FALSE(*store_->marks().value()->clear_mark(claim_of("n").lock, "2026-11-30", soon()));
+  EXPECT_FALSE(mark("2026-11-30"));
   EXPECT_TRUE(take(*again));
 }
 
-TEST_P(FullClaimConformance, MarkersOfStrangeKeysAreKeptApart) {
+TEST_P(FullClaimConformance, MarksOfStrangeKeysAreKeptApart) {
   for (const std::string& key :
        std::vector<std::string>{"a/b", "a%2Fb", "../../x", " ", "ä\n", "{t}", std::string(300, 'x')}) {
-    EXPECT_FALSE(marker(key)) << key;
+    EXPECT_FALSE(mark(key)) << key;
     auto mine = contend(*store_, once(key));
     ASSERT_TRUE(take(*mine)) << key;
     EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
-    EXPECT_TRUE(marker(key)) << key;
+    EXPECT_TRUE(mark(key)) << key;
   }
 }
 
@@ -95,79 +95,79 @@ TEST_P(FullClaimConformance, AWaiterLearnsThatTheWorkHasBeenDone) {
   EXPECT_TRUE(take(*third)) << "the grant went on";
 }
 
-std::vector<bool> existing(MarkerStore& markers, const std::vector<MarkerName>& names) {
+std::vector<bool> existing(MarkStore& marks, const std::vector<MarkName>& names) {
   std::vector<bool> flags;
-  const auto found = markers.read_markers(names, BootClock::now() + std::chrono::seconds(20), {});
-  for (const auto& marker : *found) flags.push_back(marker.has_value());
+  const auto found = marks.read_marks(names, BootClock::now() + std::chrono::seconds(20), {});
+  for (const auto& mark : *found) flags.push_back(mark.has_value());
   return flags;
 }
 
-TEST_P(FullClaimConformance, AMarkerKeepsItsNoteAndItsTimeWhenItIsExtended) {
+TEST_P(FullClaimConformance, AMarkKeepsItsNoteAndItsTimeWhenItIsExtended) {
   Claim claim = once("k");
   claim.who.message = R"(,"note":"other","since_ms":1,)";
   auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   const std::int64_t before_ms = wall_ms();
-  EXPECT_EQ(*mine->release(soon(), {}, {.write_marker = true, .note = "1@2.3 gone"}), Released::done);
-  MarkerStore& markers = **store_->markers();
-  ASSERT_TRUE(markers.add_markers({{once("late"), "4@5.6 7"}}, soon(), {}));
-  const std::vector<MarkerName> names{{claim.lock, "k"}, {claim.lock, "late"}};
-  ASSERT_TRUE(markers.extend_markers(names, std::chrono::days(30), soon(), {}));
-  const BriefMarkers found = *markers.read_markers(names, soon(), {});
+  EXPECT_EQ(*mine->release(soon(), {}, {.write_mark = true, .note = "1@2.3 gone"}), Released::done);
+  MarkStore& marks = **store_->marks();
+  ASSERT_TRUE(marks.add_marks({{once("late"), "4@5.6 7"}}, soon(), {}));
+  const std::vector<MarkName> names{{claim.lock, "k"}, {claim.lock, "late"}};
+  ASSERT_TRUE(marks.extend_marks(names, std::chrono::days(30), soon(), {}));
+  const BriefMarks found = *marks.read_marks(names, soon(), {});
   EXPECT_EQ(found.at(0).value().note, "1@2.3 gone");
   EXPECT_GE(found.at(0).value().since_wall_ms, before_ms);
   EXPECT_EQ(found.at(1).value().note, "4@5.6 7");
-  EXPECT_EQ(markers.marker(claim.lock, "k", soon())->value().note, "1@2.3 gone");
+  EXPECT_EQ(marks.mark(claim.lock, "k", soon())->value().note, "1@2.3 gone");
 }
 
-TEST_P(FullClaimConformance, AClaimThatReplacesAMarkerGetsTheLock) {
-  ASSERT_TRUE((*store_->markers())->add_markers({{once("k")}}, soon(), {}));
+TEST_P(FullClaimConformance, AClaimThatReplacesAMarkGetsTheLock) {
+  ASSERT_TRUE((*store_->marks())->add_marks({{once("k")}}, soon(), {}));
   Claim claim = once("k");
   claim.once->replaces = true;
   EXPECT_TRUE(take(*contend(*store_, claim)));
 }
 
-TEST_P(FullClaimConformance, OneRequestFindsTheMarkersOfManyLocksInTheirOrder) {
+TEST_P(FullClaimConformance, OneRequestFindsTheMarksOfManyLocksInTheirOrder) {
   auto mine = contend(*store_, once("k"));
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
-  const std::vector<MarkerName> asked{{claim_of("a").lock, "k"},
-                                      {claim_of("b'\\%").lock, "k'\\%"},
-                                      {once("k").lock, "k"},
-                                      {once("k").lock, "other"}};
-  EXPECT_EQ(existing(**store_->markers(), asked), std::vector({false, false, true, false}));
+  const std::vector<MarkName> asked{{claim_of("a").lock, "k"},
+                                    {claim_of("b'\\%").lock, "k'\\%"},
+                                    {once("k").lock, "k"},
+                                    {once("k").lock, "other"}};
+  EXPECT_EQ(existing(**store_->marks(), asked), std::vector({false, false, true, false}));
 }
 
-TEST_P(FullClaimConformance, OneRequestClearsTheNamedMarkersAndNoOthers) {
-  std::vector<MarkerName> all;
+TEST_P(FullClaimConformance, OneRequestClearsTheNamedMarksAndNoOthers) {
+  std::vector<MarkName> all;
   for (const std::string key : {"a", "b'\\%", "c"}) {
     auto mine = contend(*store_, once(key));
     ASSERT_TRUE(take(*mine));
     EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
     all.push_back({once(key).lock, key});
   }
-  MarkerStore& markers = **store_->markers();
-  ASSERT_EQ(existing(markers, all), std::vector(3, true));
-  EXPECT_TRUE(markers.clear_markers({all[0], {claim_of("z").lock, "c"}, all[1]}, soon()));
-  EXPECT_EQ(existing(markers, all), std::vector({false, false, true}));
+  MarkStore& marks = **store_->marks();
+  ASSERT_EQ(existing(marks, all), std::vector(3, true));
+  EXPECT_TRUE(marks.clear_marks({all[0], {claim_of("z").lock, "c"}, all[1]}, soon()));
+  EXPECT_EQ(existing(marks, all), std::vector({false, false, true}));
 }
 
-TEST_P(FullClaimConformance, AMarkerExpires) {
+TEST_P(FullClaimConformance, AMarkExpires) {
   auto mine = contend(*store_, once("k", milliseconds(200)));
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
   const Instant end = in(seconds(3));
-  while (marker("k") && BootClock::now() < end) std::this_thread::sleep_for(milliseconds(10));
+  while (mark("k") && BootClock::now() < end) std::this_thread::sleep_for(milliseconds(10));
   auto again = contend(*store_, once("k"));
   EXPECT_TRUE(take(*again));
 }
 
-TEST_P(FullClaimConformance, ALostHoldLeavesNoMarker) {
+TEST_P(FullClaimConformance, ALostHoldLeavesNoMark) {
   auto mine = contend(*store_, once("k"));
   ASSERT_TRUE(take(*mine));
   place_->lose_record("klock:n");
   EXPECT_NE(*mine->complete(soon(), {}), Released::done);
-  EXPECT_FALSE(marker("k"));
+  EXPECT_FALSE(mark("k"));
 }
 
 TEST_P(FullClaimConformance, TwentyAtOnceDoItOnce) {

@@ -81,7 +81,7 @@ void apply_rules(const Record& record, Caller caller) {
 
 }  // namespace
 
-// What a store of the rules keeps, and others may have damaged: the record of a lock, a marker, statistics.
+// What a store of the rules keeps, and others may have damaged: the record of a lock, a mark, statistics.
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text = fuzz::text_of(data, size);
   Record record = record_of(text);
@@ -89,9 +89,9 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::vector<Holder> holders = state_of(record, {}).holders;
   for (const auto how : {EvictionRequest::How::ask, EvictionRequest::How::remove})
     check_texts(evict(record, {{}, {"root", "stuck"}, how}, holders).change);
-  record.marker = parse_marker(text);
-  record.marker->expires = 2 * k_now;
-  marker_of(record);
+  record.mark = parse_mark(text);
+  record.mark->expires = 2 * k_now;
+  mark_of(record);
   Summary summary(text);
   for (const Event& event : sweep(record).events) summary.add(event);
   Summary(summary.text()).groups(0);

@@ -9,7 +9,7 @@
 using namespace klock;
 using namespace klock::redis;
 
-// What other hosts have stored about themselves: entries of holders and waiters, orders to stop, markers.
+// What other hosts have stored about themselves: entries of holders and waiters, orders to stop, marks.
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text = fuzz::text_of(data, size);
   if (const auto entry = parse_hold_entry(text)) {
@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   }
   parse_wait_entry(text);
   parse_request(text);
-  parse_marker("klock:x:once:y", text, 1000);
+  parse_mark("klock:x:once:y", text, 1000);
   const Details details = parse_details(text);
   const Details again = parse_details(details_json({details.name, {}}, details.who, details.lacks_pubsub));
   fuzz::require(again.name == details.name && again.who.host == details.who.host &&

@@ -44,7 +44,7 @@ class Contender {
     });
   }
   Result<Released> complete(Instant deadline, Interrupt interrupt) {
-    return release(deadline, interrupt, {.write_marker = true});
+    return release(deadline, interrupt, {.write_mark = true});
   }
 
   Hold& hold() {

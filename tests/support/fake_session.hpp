@@ -48,7 +48,7 @@ class FakeSession : public Hold, public Acquisition {
     return next(renewals, deadline, interrupt);
   }
   Result<ReleaseResult> release(const HoldEnd& end, Instant, Interrupt) override {
-    log(end.write_marker ? "complete" : "release");
+    log(end.write_mark ? "complete" : "release");
     return ReleaseResult{};
   }
   Status set_command_started(bool) override { return {}; }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-// The schedules of the calls of one batch, in virtual time, around a store that may be far or fail. Whatever
-// the plan, the simulation checks the rules that hold for every batch, with the assertions of GoogleTest.
+// The schedules of the invocations of one batch, in virtual time, around a store that may be far or fail.
+// Whatever the plan, the simulation checks the rules that hold for every batch, with the assertions of
+// GoogleTest.
 #pragma once
 
 #include "app/each/list/schedule.hpp"
@@ -12,15 +13,15 @@ namespace klock::test {
 
 struct BatchPlan {
   std::size_t items = 0;
-  std::size_t calls = 1;
+  std::size_t invocations = 1;
   ScheduleLimits limits = {};
   Duration round_trip{};
   // A command takes a random time between these two, unless `time_of` gives another for its first item.
   Duration shortest{}, longest = shortest;
-  std::function<std::optional<Duration>(std::size_t call, std::size_t item)> time_of = {};
+  std::function<std::optional<Duration>(std::size_t invocation, std::size_t item)> time_of = {};
   Duration flush_time{};
   bool is_shuffled = false;
-  bool may_count = true;  // the calls see each other
+  bool may_count = true;  // the invocations see each other
   unsigned failing_percent = 0;
   std::set<std::size_t> failing_items = {};
   unsigned unstarted_percent =
@@ -33,14 +34,15 @@ struct BatchPlan {
   std::function<void(const class SimulatedBatch&)> each_second = {};
 };
 
-// An item has the same number in all calls, which is its place in the list unless the lists are shuffled.
+// An item has the same number in all invocations, which is its place in the list unless the lists are
+// shuffled.
 class SimulatedBatch {
  public:
   struct Start {
-    std::size_t call, item;
+    std::size_t invocation, item;
     Instant time;
   };
-  struct Call {
+  struct Invocation {
     std::size_t index = 0;
     std::vector<std::size_t> numbers;  // by index
     std::optional<Schedule> schedule;
@@ -52,13 +54,13 @@ class SimulatedBatch {
     Items unflushed;
   };
 
-  // Returns when all calls have ended.
+  // Returns when all invocations have ended.
   SimulatedBatch(BatchPlan plan, unsigned seed);
 
   std::size_t done_by(Instant time) const;
   double seconds() const { return std::chrono::duration<double>(end.time_since_epoch()).count(); }
 
-  std::deque<Call> calls;
+  std::deque<Invocation> invocations;
   std::vector<Start> starts;
   std::vector<Instant> marks, flushes;
   std::size_t lost_races = 0, takes = 0, given_back = 0;
@@ -69,32 +71,33 @@ class SimulatedBatch {
 
   bool happens(unsigned percent) { return random_() % 100 < percent; }
   Duration one_way();
-  void after(Duration delay, Call& call, Event event);
-  void request(Call& call, Event at_store, Event on_answer, Event on_error);
-  void read(Call& call, Event at_store, Event on_answer);
-  static std::size_t number_of(const Call& call, ItemIndex item);
+  void after(Duration delay, Invocation& invocation, Event event);
+  void request(Invocation& invocation, Event at_store, Event on_answer, Event on_error);
+  void read(Invocation& invocation, Event at_store, Event on_answer);
+  static std::size_t number_of(const Invocation& invocation, ItemIndex item);
   StoredState state_of(std::size_t item) const;
-  void follow(Call& call);
-  void perform(Call& call, Schedule::Step::Kind kind);
-  void read_marks(Call& call, const Items& items, const std::function<void(const std::vector<bool>&)>& then);
-  void recount(Call& call);
-  void inspect(Call& call);
-  void take(Call& call);
-  void start(Call& call);
-  void check_start(Call& call, const Items& items);
-  void check_locks(Call& call, const Items& items);
-  void end_command(Call& call, const Items& items);
-  void release(Call& call, ItemIndex item, bool marks, const Event& then);
-  void mark(Call& call, ItemIndex item);
-  void give_back(Call& call, ItemIndex item);
-  void check_end(const Call& call) const;
-  void check_turns(const Call& call) const;
+  void follow(Invocation& invocation);
+  void perform(Invocation& invocation, Schedule::Step::Kind kind);
+  void read_marks(Invocation& invocation, const Items& items,
+                  const std::function<void(const std::vector<bool>&)>& then);
+  void recount(Invocation& invocation);
+  void inspect(Invocation& invocation);
+  void take(Invocation& invocation);
+  void start(Invocation& invocation);
+  void check_start(Invocation& invocation, const Items& items);
+  void check_locks(Invocation& invocation, const Items& items);
+  void end_command(Invocation& invocation, const Items& items);
+  void release(Invocation& invocation, ItemIndex item, bool marks, const Event& then);
+  void mark(Invocation& invocation, ItemIndex item);
+  void give_back(Invocation& invocation, ItemIndex item);
+  void check_end(const Invocation& invocation) const;
+  void check_turns(const Invocation& invocation) const;
 
   const BatchPlan plan_;
   std::mt19937 random_;
-  std::vector<const Call*> holders_;
+  std::vector<const Invocation*> holders_;
   std::vector<bool> marked_;
-  std::multimap<Instant, std::pair<Call*, Event>> events_;
+  std::multimap<Instant, std::pair<Invocation*, Event>> events_;
 };
 
 }  // namespace klock::test

@@ -24,9 +24,9 @@ Result<std::vector<LockState>> read_planned_locks(const Context& context, DryRun
   return states;
 }
 
-Result<std::optional<Marker>> read_mark(const Context& context, const Claim& claim) {
+Result<std::optional<Mark>> read_mark(const Context& context, const Claim& claim) {
   if (!claim.once) return std::nullopt;
-  return find_marker(*context.store, claim.lock, *claim.once, context.deadline());
+  return find_mark(*context.store, claim.lock, *claim.once, context.deadline());
 }
 
 Status check_planned_access(const Context& context, const Plan& plan) {
@@ -45,7 +45,7 @@ void keep_only_other_hosts(LockState& state) {
 
 // A run takes its locks in the order of their keys, so the first lock that it does not get decides.
 Result<Forecast> forecast_claims(const Context& context, const Plan& plan,
-                                 const std::vector<LockState>& states, const std::optional<Marker>& mark) {
+                                 const std::vector<LockState>& states, const std::optional<Mark>& mark) {
   const auto purpose = plan.is_for_file ? SelfDeadlockCheck::Purpose::flock : SelfDeadlockCheck::Purpose::run;
   if (plan.pool) return forecast_attempt(context, plan.claims.front(), states, purpose);
   std::map<std::string, std::size_t> order;
@@ -54,7 +54,7 @@ Result<Forecast> forecast_claims(const Context& context, const Plan& plan,
   for (const auto& [key, i] : order) {
     const Claim& claim = plan.claims[i];
     if (claim.once && mark)
-      return Forecast{Forecast::Action::skip, claim.once->typed + " was " + describe_marker(*mark)};
+      return Forecast{Forecast::Action::skip, claim.once->typed + " was " + describe_mark(*mark)};
     KLOCK_TRY(one, forecast_attempt(context, claim, {states[i]}, purpose));
     if (one.action != Forecast::Action::run) return one;
     add_reason(all, one.reason);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// What the parts of a call of `klock each` have in common.
+// What the parts of an invocation of `klock each` have in common.
 #pragma once
 
 #include "app/context.hpp"

@@ -14,7 +14,7 @@
 namespace klock {
 namespace {
 
-// After so many inspections that only find others at work, a call keeps to the budget of a waiter.
+// After so many inspections that only find others at work, an invocation keeps to the budget of a waiter.
 constexpr int k_eager_inspections = 8;
 
 }  // namespace
@@ -50,10 +50,10 @@ std::optional<Instant> Dispatcher::advance() {
 void Dispatcher::finish() {
   invocation_.holds.stop(is_raised(interrupt_));
   take_hold_news();
-  // A request that stays expires, and concerns no other call.
+  // A request that stays expires, and concerns no other invocation.
   if (left_.drained_by && !is_raised(interrupt_))
-    static_cast<void>(context_.store->facets().markers->clear_marker(drain_request_.lock, drain_request_.key,
-                                                                     context_.deadline()));
+    static_cast<void>(context_.store->facets().marks->clear_mark(drain_request_.lock, drain_request_.key,
+                                                                 context_.deadline()));
   ProgressLine::erase(context_.say, batch_.request);
   invocation_.messages.flush(true);
   const ExitResult result = conclude();
@@ -138,7 +138,7 @@ void Dispatcher::inspect() {
   });
 }
 
-// For any thread. Returns when the call may ask again, if it is to keep to the budget of a waiter.
+// For any thread. Returns when the invocation may ask again, if it is to keep to the budget of a waiter.
 Instant Dispatcher::rest() const {
   const StoreTurn turn(batch_.store_access, context_);
   return KeptConnection(*context_.store).rest(turn.deadline(), interrupt_);
@@ -272,7 +272,8 @@ void Dispatcher::on_failed_request(const Error& error) {
   if (!is_raised(interrupt_)) on_error(error);
 }
 
-// A refusal may be due to a password that is renewed late. It is not if the call's own lease is confirmed.
+// A refusal may be due to a password that is renewed late. It is not if the invocation's own lease is
+// confirmed.
 void Dispatcher::on_error(const Error& error) {
   const Instant now = BootClock::now();
   if (!away_since_ || error.kind != ErrorKind::refused) confirmations_ = 0;

@@ -72,7 +72,7 @@ class Dispatcher final : public HeldItems::Listener {
   const bool has_leases_ = context_.store->capabilities().leases;
   HeldLock& lock_ = invocation_.lock;
   const std::string id_ = lock_.lease.joined ? lock_.lease.joined_id : lock_.claim.token.id();
-  const MarkerName drain_request_ = drain_request(batch_.names.batch(), lock_.claim.token.id());
+  const MarkName drain_request_ = drain_request(batch_.names.batch(), lock_.claim.token.id());
   Fd interrupted_;
   Interrupt interrupt_;  // is raised when the invocation is to end early
 

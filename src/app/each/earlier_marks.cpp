@@ -11,7 +11,7 @@ std::string key_of_start(const std::string& key) {
 }
 
 // With --changed, an earlier release has put the file's version into the key.
-void add_earlier_versions(MarkerQuery& query, std::size_t owner, const Batch& batch, ItemIndex item,
+void add_earlier_versions(MarkQuery& query, std::size_t owner, const Batch& batch, ItemIndex item,
                           const std::vector<LockName>& locks) {
   const FileState* const file = batch.file_of(item);
   if (file == nullptr || !file->is_regular) return;
@@ -26,7 +26,7 @@ Claim claim_of_start(Claim claim) {
   return claim;
 }
 
-void add_all_names(MarkerQuery& query, std::size_t owner, const Batch& batch, ItemIndex item) {
+void add_all_names(MarkQuery& query, std::size_t owner, const Batch& batch, ItemIndex item) {
   std::vector<LockName> locks = batch.names.all_locks_of(batch.texts[item]);
   add_earlier_versions(query, owner, batch, item, locks);
   for (LockName& lock : locks) query.add(owner, std::move(lock), batch.key);
@@ -35,7 +35,7 @@ void add_all_names(MarkerQuery& query, std::size_t owner, const Batch& batch, It
 Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt) {
   KLOCK_TRY(marks, read_new_marks(batch, context, items, interrupt));
-  MarkerQuery earlier;
+  MarkQuery earlier;
   for (std::size_t i = 0; i < items.size(); ++i) {
     if (marks[i].is_done) continue;
     const std::vector<LockName> locks = batch.names.all_locks_of(batch.texts[items[i]]);
@@ -46,7 +46,7 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
     }
   }
   KLOCK_TRY(found, earlier.read(batch, context, interrupt));
-  MarkerQuery starts;
+  MarkQuery starts;
   for (std::size_t k = 0; k < found.size(); ++k) {
     if (!found[k]) continue;
     const std::size_t i = earlier.owners[k];

@@ -13,7 +13,7 @@ namespace klock {
 Claim claim_of_start(Claim claim);
 
 // Adds each name under which any release may have marked `item`.
-void add_all_names(MarkerQuery& query, std::size_t owner, const Batch& batch, ItemIndex item);
+void add_all_names(MarkQuery& query, std::size_t owner, const Batch& batch, ItemIndex item);
 
 // Calls read_new_marks(), and looks for earlier marks and pauses of the items that are not done.
 Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, const Items& items,

@@ -3,7 +3,7 @@
 
 #include "app/each/earlier_marks.hpp"
 #include "app/jobs/job_writer.hpp"
-#include "app/marks/late_marker.hpp"
+#include "app/marks/late_mark.hpp"
 #include "util/random.hpp"
 #include "util/text/shell_word.hpp"
 #include "util/text/url_secrets.hpp"

@@ -48,7 +48,7 @@ void InvocationState::add_failure(const Batch& batch, const Schedule& schedule, 
 std::optional<BatchReport> InvocationState::complete(BatchReport report, const Batch& batch) {
   const Locked locked(mutex_);
   if (!counts_) return std::nullopt;
-  report.round = batch.key;
+  report.key = batch.key;
   report.items = batch.texts.size();
   report.done = counts_->done;
   report.done_here = counts_->done_here;

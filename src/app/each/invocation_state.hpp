@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What a call of `klock each` has done so far: for the reports, for the last line on the terminal, and for
-// the record of the job.
+// What an invocation of `klock each` has done so far: for the reports, for the last line on the terminal, and
+// for the record of the job.
 #pragma once
 
 #include "app/each/batch.hpp"
@@ -22,7 +22,7 @@ class InvocationState {
   // For a list that is refused after the marks have been read.
   void set_refusal(const std::string& message);
 
-  // For a call that has only left items, although its status is not 75.
+  // For an invocation that has only left items, although its status is not 75.
   void drop_result() { has_result_ = false; }
   bool has_result() const { return has_result_; }
 

@@ -12,9 +12,9 @@ namespace {
 
 // The result has an element for each of `items`, and then one for `more` if that is set. Another host may be
 // moving a file, and marks it only afterwards, so the file is looked at after the mark.
-Result<ItemMarks> read_new_marks_and(const std::optional<MarkerName>& more, const Batch& batch,
+Result<ItemMarks> read_new_marks_and(const std::optional<MarkName>& more, const Batch& batch,
                                      const Context& context, const Items& items, Interrupt interrupt) {
-  MarkerQuery query;
+  MarkQuery query;
   for (std::size_t i = 0; i < items.size(); ++i) query.add(i, batch.lock_of(items[i]), batch.key);
   if (more) query.add(items.size(), more->lock, more->key);
   KLOCK_TRY(found, query.read(batch, context, interrupt));
@@ -43,8 +43,8 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
       in_parts(batch.store_access, batch.store_access.locks, context, locks, inspect_some);
   if (!inspected && inspected.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     const StoreTurn turn(batch.store_access, context);
-    KLOCK_TRY(markers, context.store->markers());
-    KLOCK_TRY(pause, markers->marker(locks.back(), k_pause_key, turn.deadline()));
+    KLOCK_TRY(marks, context.store->marks());
+    KLOCK_TRY(pause, marks->mark(locks.back(), k_pause_key, turn.deadline()));
     return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
   KLOCK_CHECK(inspected);
@@ -56,19 +56,19 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
 Status extend_marks(const Batch& batch, const Context& context, const ItemMarks& marks, Interrupt interrupt) {
   const Setting<Duration>& keep = context.settings.once_ttl;
   if (!batch.request.once_key || keep.given()) return {};
-  std::vector<MarkerName> names;
+  std::vector<MarkName> names;
   for (const ItemMark& mark : marks)
     if (mark.is_done) names.push_back(*mark.name);
-  return for_markers(batch, context, names, [&](MarkerStore& store, const auto& some, Instant deadline) {
-    return store.extend_markers(some, keep.value, deadline, interrupt);
+  return for_marks(batch, context, names, [&](MarkStore& store, const auto& some, Instant deadline) {
+    return store.extend_marks(some, keep.value, deadline, interrupt);
   });
 }
 
 // The request holds even if its sender cannot be read.
-ProcessInfo sender_of(const MarkerName& request, const Batch& batch, const Context& context) {
+ProcessInfo sender_of(const MarkName& request, const Batch& batch, const Context& context) {
   const StoreTurn turn(batch.store_access, context);
-  const auto marker = context.store->facets().markers->marker(request.lock, request.key, turn.deadline());
-  return marker && *marker ? (*marker)->who : ProcessInfo();
+  const auto mark = context.store->facets().marks->mark(request.lock, request.key, turn.deadline());
+  return mark && *mark ? (*mark)->who : ProcessInfo();
 }
 
 }  // namespace
@@ -86,7 +86,7 @@ Result<ItemMarks> read_new_marks(const Batch& batch, const Context& context, con
 
 // The marks are read last, so that an item that ends in between is not taken for pending.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
-                                 Interrupt interrupt, const std::optional<MarkerName>& drain_request) {
+                                 Interrupt interrupt, const std::optional<MarkName>& drain_request) {
   KLOCK_TRY(inspection, inspect_locks(batch, context, items, interrupt));
   KLOCK_TRY(marks, read_new_marks_and(drain_request, batch, context, items, interrupt));
   if (drain_request && marks.back().is_done)
@@ -110,7 +110,7 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
                                 const ItemMarks& own) {
   RefusedItems refused;
   if (context.store->facets().host == nullptr) return refused;
-  MarkerQuery query;
+  MarkQuery query;
   for (std::size_t i = 0; i < items.size(); ++i)
     if (own.empty() || !own[i].is_done) add_all_names(query, i, batch, items[i]);
   std::optional<StoreTurn> turn(std::in_place, batch.store_access, context);
@@ -120,8 +120,8 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
     for (std::size_t k = 0; k < query.names.size(); ++k) {
       const std::size_t i = query.owners[k];
       // With --changed, a mark under the key may be for another version.
-      if (!place.markers[k] || (batch.request.changed && query.names[k].key == batch.key &&
-                                !batch.is_done_by(items[i], place.markers[k]->note, cached_file_state)))
+      if (!place.marks[k] || (batch.request.changed && query.names[k].key == batch.key &&
+                              !batch.is_done_by(items[i], place.marks[k]->note, cached_file_state)))
         continue;
       if (!refused.error) refused.error = marked_elsewhere(batch.quoted(items[i]), place);
       refused.positions.insert(i);
@@ -142,18 +142,18 @@ Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& cont
 
 // The count comes from a read, because a removal that is repeated after a lost reply finds nothing.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items) {
-  MarkerQuery all;
+  MarkQuery all;
   for (std::size_t i = 0; i < items.size(); ++i) add_all_names(all, i, batch, items[i]);
   KLOCK_TRY(found, all.read(batch, context, {}));
-  std::vector<MarkerName> stored;
+  std::vector<MarkName> stored;
   std::vector<bool> has_mark(items.size());
   for (std::size_t k = 0; k < found.size(); ++k)
     if (found[k]) {
       stored.push_back(std::move(all.names[k]));
       has_mark[all.owners[k]] = true;
     }
-  KLOCK_CHECK(for_markers(batch, context, stored, [](MarkerStore& store, const auto& some, Instant deadline) {
-    return store.clear_markers(some, deadline);
+  KLOCK_CHECK(for_marks(batch, context, stored, [](MarkStore& store, const auto& some, Instant deadline) {
+    return store.clear_marks(some, deadline);
   }));
   return static_cast<std::size_t>(std::ranges::count(has_mark, true));
 }

@@ -10,7 +10,7 @@
 namespace klock {
 
 struct ItemMark {
-  std::optional<MarkerName> name;  // of the item's mark, which may be for another file or version
+  std::optional<MarkName> name;  // of the item's mark, which may be for another file or version
   std::int64_t since_wall_ms = 0;
   bool is_done = false;
   bool has_earlier_pause = false;  // under one of the further ItemNames::all_locks_of()
@@ -19,7 +19,7 @@ struct ItemMark {
 using ItemMarks = std::vector<ItemMark>;
 std::vector<bool> done_flags(const ItemMarks& marks);
 
-// Finds only the marks that a call may be writing now.
+// Finds only the marks that an invocation may be writing now.
 Result<ItemMarks> read_new_marks(const Batch& batch, const Context& context, const Items& items,
                                  Interrupt interrupt);
 
@@ -34,7 +34,7 @@ struct Inspection {
 
 // Reads the locks, and then the new marks together with `drain_request`.
 Result<Inspection> inspect_items(const Batch& batch, const Context& context, const Items& items,
-                                 Interrupt interrupt, const std::optional<MarkerName>& drain_request = {});
+                                 Interrupt interrupt, const std::optional<MarkName>& drain_request = {});
 
 struct RefusedItems {
   std::set<std::size_t> positions;  // in `items`

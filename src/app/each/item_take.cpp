@@ -30,7 +30,7 @@ void read_attempts(const Batch& batch, std::vector<TakenLock>& locks, ItemTake& 
       one.descriptors = std::move(lock.descriptors);
     } else if (const auto* const busy = std::get_if<Busy>(&lock.attempt)) {
       take.ends[i] = busy->pause ? ItemEnd::paused : ItemEnd::busy;
-    } else if (const Marker& mark = std::get<Completed>(lock.attempt).marker;
+    } else if (const Mark& mark = std::get<Completed>(lock.attempt).mark;
                batch.is_done_by(one.index, mark.note, current_file_state)) {
       take.ends[i] = ItemEnd::skipped;
     } else {
@@ -47,7 +47,7 @@ std::vector<std::size_t> starting_places(const ItemTake& take) {
   return places;
 }
 
-// A call in another directory may have done an item since ours has read the marks.
+// An invocation in another directory may have done an item since ours has read the marks.
 void refuse_items_of_others(const Batch& batch, const Context& context, ItemTake& take) {
   const std::vector<std::size_t> places = starting_places(take);
   Items items;
@@ -60,14 +60,14 @@ void refuse_items_of_others(const Batch& batch, const Context& context, ItemTake
 Status remove_other_versions(const Batch& batch, const Context& context, ItemTake& take) {
   const std::vector<std::size_t> places = starting_places(take);
   if (places.empty()) return {};
-  std::vector<MarkerName> names;
+  std::vector<MarkName> names;
   for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.key});
   const StoreTurn turn(batch.store_access, context);
-  KLOCK_TRY(markers, context.store->markers());
-  KLOCK_TRY(found, markers->read_markers(names, turn.deadline(), {}));
-  std::vector<MarkerName> others;
+  KLOCK_TRY(marks, context.store->marks());
+  KLOCK_TRY(found, marks->read_marks(names, turn.deadline(), {}));
+  std::vector<MarkName> others;
   std::deque<Claim> claims;
-  std::vector<NewMarker> starts;
+  std::vector<NewMark> starts;
   for (std::size_t k = 0; k < places.size(); ++k) {
     ItemHold& one = take.holds[places[k]];
     if (found[k] && batch.is_done_by(one.index, found[k]->note, current_file_state)) {
@@ -81,8 +81,8 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
     put_text(one.row->note, found[k]->note);
     one.row->has_old_mark = true;
   }
-  if (!starts.empty()) KLOCK_CHECK(markers->add_markers(starts, turn.deadline(), {}));
-  return others.empty() ? Status() : markers->clear_markers(others, turn.deadline());
+  if (!starts.empty()) KLOCK_CHECK(marks->add_marks(starts, turn.deadline(), {}));
+  return others.empty() ? Status() : marks->clear_marks(others, turn.deadline());
 }
 
 void choose_fences(const Batch& batch, const Context& context, ItemTake& take) {
@@ -112,7 +112,7 @@ ItemClaims::ItemClaims(Claim of_invocation, const Batch& batch, const Context& c
   pattern_.job.reset();
   pattern_.once = make_once(batch.key, false, context.settings);
   pattern_.once->replaces = batch.request.changed;
-  pattern_.who.message.clear();  // it is about the call, and would be stored with every mark
+  pattern_.who.message.clear();  // it is about the invocation, and would be stored with every mark
 }
 
 Claim ItemClaims::claim_of(ItemIndex item, Token token) const {

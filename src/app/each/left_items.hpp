@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Why a call of `klock each` leaves items, and the message that says so at its end.
+// Why an invocation of `klock each` leaves items, and the message that says so at its end.
 #pragma once
 
 #include "app/each/batch.hpp"

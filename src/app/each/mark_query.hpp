@@ -7,32 +7,32 @@
 
 namespace klock {
 
-// Calls `request` with the store's markers, a part of `names` and a deadline, for each part.
+// Calls `request` with the store's marks, a part of `names` and a deadline, for each part.
 template <class Request>
-Status for_markers(const Batch& batch, const Context& context, const std::vector<MarkerName>& names,
-                   Request request) {
-  KLOCK_TRY(store, context.store->markers());
+Status for_marks(const Batch& batch, const Context& context, const std::vector<MarkName>& names,
+                 Request request) {
+  KLOCK_TRY(store, context.store->marks());
   return in_parts(batch.store_access, batch.store_access.marks, context, names,
                   [&](const auto& some, Instant deadline) { return request(*store, some, deadline); });
 }
 
-// Names of markers, each of which belongs to one of several items.
-struct MarkerQuery {
-  std::vector<MarkerName> names;
+// Names of marks, each of which belongs to one of several items.
+struct MarkQuery {
+  std::vector<MarkName> names;
   std::vector<std::size_t> owners;
 
   void add(std::size_t owner, LockName lock, std::string key) {
     names.push_back({std::move(lock), std::move(key)});
     owners.push_back(owner);
   }
-  Result<BriefMarkers> read(const Batch& batch, const Context& context, Interrupt interrupt) const {
-    BriefMarkers all;
-    const auto read_some = [&](MarkerStore& store, const auto& some, Instant deadline) -> Status {
-      KLOCK_TRY(found, store.read_markers(some, deadline, interrupt));
+  Result<BriefMarks> read(const Batch& batch, const Context& context, Interrupt interrupt) const {
+    BriefMarks all;
+    const auto read_some = [&](MarkStore& store, const auto& some, Instant deadline) -> Status {
+      KLOCK_TRY(found, store.read_marks(some, deadline, interrupt));
       std::ranges::move(found, std::back_inserter(all));
       return {};
     };
-    KLOCK_CHECK(for_markers(batch, context, names, read_some));
+    KLOCK_CHECK(for_marks(batch, context, names, read_some));
     return all;
   }
 };

@@ -14,6 +14,11 @@ constexpr Duration k_first_turn = std::chrono::seconds(1);
 constexpr Duration k_longest_turn = std::chrono::hours(1);
 constexpr Duration k_time_to_settle_hold = std::chrono::seconds(1);
 
+// Such a hold gets one short try.
+bool is_lost(const HoldEnding& ending) {
+  return ending.plan().hold == EndPlan::Hold::lost;
+}
+
 }  // namespace
 
 HoldEnding& BlockingEndings::add(Hold* hold, const Claim& claim, const Lease& lease, EndPlan plan) {
@@ -53,7 +58,8 @@ void BlockingEndings::run_until(HoldEnding::Step step) {
     const Instant now = BootClock::now();
     Duration share = k_first_turn;
     for (Entry& entry : entries_)
-      share = std::min(share, (entry.ending.next(now).until - now) / std::ssize(entries_) * 2 / 3);
+      if (!is_lost(entry.ending))
+        share = std::min(share, (entry.ending.next(now).until - now) / std::ssize(entries_) * 2 / 3);
     time = time ? std::min(2 * *time, k_longest_turn) : std::max(share, k_shortest_turn);
     Instant due = k_never;
     for (Entry& entry : entries_) {
@@ -75,7 +81,7 @@ Instant BlockingEndings::take_turn(Entry& entry, HoldEnding::Step last, Duration
     if (std::exchange(performed, step) == step) return now;
     if (step == log_survivors) klock::log_survivors(*options_.store, entry);
     if (step == flush) this->flush();
-    if (step == release) request(entry, step, std::min(until, now + time));
+    if (step == release) request(entry, step, is_lost(entry.ending) ? until : std::min(until, now + time));
     if (step == verify)
       verify_releases(*options_.store, std::array<EndingHold*, 1>{&entry}, k_time_to_verify);
     if (step == add_mark) request(entry, step, until);
@@ -110,9 +116,8 @@ void BlockingEndings::request(Entry& entry, HoldEnding::Step step, Instant deadl
   if (step == HoldEnding::Step::add_mark) {
     done = add_marks(*options_.store, std::array<EndingHold*, 1>{&entry}, takes_our_login, deadline, signals);
   } else {
-    const HoldEnd end = entry.ending.end();
     const auto released =
-        entry.hold->release(end, deadline, end.kind == EventKind::lost ? Interrupt() : signals);
+        entry.hold->release(entry.ending.end(), deadline, is_lost(entry.ending) ? Interrupt() : signals);
     report_release(entry.ending, released, takes_our_login, deadline);
     if (!released) done = Unexpected(released.error());
     if (!released && options_.on_unanswered) options_.on_unanswered();

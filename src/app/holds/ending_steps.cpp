@@ -62,7 +62,7 @@ void log_survivors(LockStore& store, EndingHold& hold) {
 void verify_releases(LockStore& store, std::span<EndingHold* const> holds, Duration time) {
   std::uint64_t first_fence = UINT64_MAX;
   std::vector<LockName> locks;
-  std::vector<MarkerName> names;
+  std::vector<MarkName> names;
   for (const EndingHold* const hold : holds) {
     first_fence = std::min(first_fence, hold->lease.fence);
     locks.push_back(hold->claim.lock);
@@ -72,8 +72,8 @@ void verify_releases(LockStore& store, std::span<EndingHold* const> holds, Durat
   std::map<std::string_view, std::vector<const Event*>> events;
   for (const Event& event : log.events) events[event.lock.key].push_back(&event);
   const auto states = store.inspect_each(locks, BootClock::now() + time, {});
-  const auto marks = names.empty() ? BriefMarkers()
-                                   : store.facets().markers->read_markers(names, BootClock::now() + time, {});
+  const auto marks =
+      names.empty() ? BriefMarks() : store.facets().marks->read_marks(names, BootClock::now() + time, {});
   for (std::size_t i = 0, named = 0; i < holds.size(); ++i) {
     HoldEnding& ending = holds[i]->ending;
     const bool has_mark = ending.owes_mark() && marks && (*marks)[named++];
@@ -84,9 +84,9 @@ void verify_releases(LockStore& store, std::span<EndingHold* const> holds, Durat
 
 Status add_marks(LockStore& store, std::span<EndingHold* const> holds, bool takes_our_login, Instant deadline,
                  Interrupt interrupt) {
-  std::vector<NewMarker> marks;
+  std::vector<NewMark> marks;
   for (const EndingHold* const hold : holds) marks.push_back({hold->claim, hold->ending.plan().end.note});
-  Status added = store.facets().markers->add_markers(marks, deadline, interrupt);
+  Status added = store.facets().marks->add_marks(marks, deadline, interrupt);
   if (!added) added = Unexpected(as_outage_if(is_raised(interrupt), added.error()));
   for (EndingHold* const hold : holds)
     added ? hold->ending.on_mark_added()

@@ -107,7 +107,7 @@ Instant HoldEnding::limit() const {
 HoldEnd HoldEnding::end() const {
   if (plan_.hold == EndPlan::Hold::lost) return {EventKind::lost, plan_.end.reason};
   HoldEnd end = plan_.end;
-  end.write_marker = plan_.mark != EndPlan::Mark::none;
+  end.write_mark = plan_.mark != EndPlan::Mark::none;
   return end;
 }
 
@@ -165,7 +165,7 @@ void HoldEnding::on_released(const ReleaseResult& released, Instant now) {
   outcome_.reclaimed = released.reclaimed;
   const bool is_done = released.status == Released::done;
   if (plan_.has_worked && (released.is_assumed || (is_repeated && !is_done))) return begin(Step::verify);
-  on_hold_ended(is_done, is_done && released.marker, now);
+  on_hold_ended(is_done, is_done && released.mark, now);
 }
 
 void HoldEnding::on_verified(bool shows_loss, bool has_mark, Instant now) {

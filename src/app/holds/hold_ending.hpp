@@ -39,7 +39,7 @@ struct EndPlan {
   // Adds the `warning` about processes that go on, if it is not empty. The sender of `request` hears of it.
   void add_survivors(const std::string& warning, const std::optional<StopRequest>& request);
 
-  HoldEnd end;  // if all goes well; the ending sets `write_marker`
+  HoldEnd end;  // if all goes well; the ending sets `write_mark`
   Hold hold = Hold::held;
   Mark mark = Mark::none;
   bool flushes = false;

@@ -43,13 +43,13 @@ Result<LockState> state_of_name(const Context& context, const std::string& name)
 Result<bool> is_batch_of(const Context& context, const std::string& name, const std::vector<LockName>& item) {
   KLOCK_TRY(stored, read_records(context, name));
   const JobRecord record = parse_job(stored.records[name]);
-  MarkerStore* const markers = context.store->facets().markers;
-  if (record.is_batch || !record.first_start_ms || markers == nullptr) return record.is_batch;
-  std::vector<MarkerName> names;
+  MarkStore* const marks = context.store->facets().marks;
+  if (record.is_batch || !record.first_start_ms || marks == nullptr) return record.is_batch;
+  std::vector<MarkName> names;
   for (const LockName& lock : item) names.insert(names.end(), {{lock, "done"}, {lock, k_pause_key}});
-  const auto found = markers->read_markers(names, context.deadline(), {});
+  const auto found = marks->read_marks(names, context.deadline(), {});
   if (!found && found.error().kind != ErrorKind::refused) KLOCK_CHECK(found);
-  return found && std::ranges::any_of(*found, &std::optional<BriefMarker>::has_value);
+  return found && std::ranges::any_of(*found, &std::optional<BriefMark>::has_value);
 }
 
 Result<bool> is_batch_of_any_user(const Context& context, const std::string& name,
@@ -84,17 +84,17 @@ Result<std::vector<LockName>> item_spelled_as(const Context& context, const std:
   return none;
 }
 
-bool is_item_of_call(const Context& context, const LockState& state) {
+bool is_item_of_invocation(const Context& context, const LockState& state) {
   std::vector<LockName> batches;
   for (const NameWithItem& split : splits_at_colons(context, state.lock.name))
     batches.push_back(split.names.batch());
   if (batches.empty() || state.holders.empty()) return false;
-  const auto is_its_call = [&](const Holder& call) {
-    return call.shares && call.who.host == state.holders.front().who.host;
+  const auto is_its_invocation = [&](const Holder& invocation) {
+    return invocation.shares && invocation.who.host == state.holders.front().who.host;
   };
   for (const LockState& batch :
        context.store->inspect_each(batches, context.deadline(), {}).value_or(std::vector<LockState>()))
-    if (std::ranges::any_of(batch.holders, is_its_call))
+    if (std::ranges::any_of(batch.holders, is_its_invocation))
       return !has_run(context, state.lock.name).value_or(true);
   return false;
 }

@@ -14,8 +14,8 @@ namespace klock {
 Result<std::vector<LockName>> item_spelled_as(const Context& context, const std::string& argument,
                                               const std::optional<std::string>& key);
 
-// Whether the holder of `state` seems to run an item: its lock is no job, and a call on its host holds the
-// text before one of the colons. False if the store does not tell.
-bool is_item_of_call(const Context& context, const LockState& state);
+// Whether the holder of `state` seems to run an item: its lock is no job, and an invocation on its host holds
+// the text before one of the colons. False if the store does not tell.
+bool is_item_of_invocation(const Context& context, const LockState& state);
 
 }  // namespace klock

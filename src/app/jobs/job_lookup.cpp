@@ -191,12 +191,12 @@ Result<NamedJob> job_named(const Context& context, const std::string& name,
   return NamedJob{file_pattern_for(name) || name.starts_with("../") ? candidates.back() : candidates.front()};
 }
 
-// A marker has its time by the store's clock, but Pause::until_wall_ms may be by the clock of any host.
+// A mark has its time by the store's clock, but Pause::until_wall_ms may be by the clock of any host.
 std::optional<Milliseconds> rest_of_pause(const Context& context, const LockName& lock, const Pause& pause) {
   if (pause.expires_in) return pause.expires_in;
-  if (MarkerStore* const markers = context.store->facets().markers)
-    if (const auto marker = markers->marker(lock, k_pause_key, context.deadline()))
-      return *marker ? (*marker)->expires_in : Milliseconds();
+  if (MarkStore* const marks = context.store->facets().marks)
+    if (const auto mark = marks->mark(lock, k_pause_key, context.deadline()))
+      return *mark ? (*mark)->expires_in : Milliseconds();
   return pause.until_wall_ms > 0 ? std::optional(Milliseconds(pause.until_wall_ms - wall_ms()))
                                  : std::nullopt;
 }

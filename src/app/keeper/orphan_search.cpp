@@ -85,9 +85,9 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, con
     return is_settled;
   };
   // The kernel may skip a process if another one leaves the list, so a single reading proves nothing.
-  for (int round = 0, settled = 0; settled < 2 && found.is_complete; ++round) {
+  for (int pass = 0, settled = 0; settled < 2 && found.is_complete; ++pass) {
     settled = read_list() ? settled + 1 : 0;
-    found.is_complete = settled > 0 || round == 0 || BootClock::now() < limit;
+    found.is_complete = settled > 0 || pass == 0 || BootClock::now() < limit;
   }
   std::ranges::reverse(found.orphans);
   return found;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/locking/fallback.hpp"
 
-#include "app/marks/late_marker.hpp"
+#include "app/marks/late_mark.hpp"
 #include "lease/event.hpp"
 #include "output/human_time.hpp"
 
@@ -70,8 +70,8 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
     };
   }
   if (first().once && context().store->capabilities().leases)
-    policy.await_marker = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
-      return await_late_marker(*context().store, first(), limit, deadline, interrupt);
+    policy.await_mark = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
+      return await_late_mark(*context().store, first(), limit, deadline, interrupt);
     };
   const auto report = [this, is_told = waits() || policy.insists](const std::string& what,
                                                                   const std::string& hint) {

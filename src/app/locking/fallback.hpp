@@ -32,14 +32,14 @@ class FallbackPolicy {
   // Calls `acquire`, which must acquire in the store of context(). If that store cannot be reached and
   // --if-unavailable asks for a fallback, calls `acquire` a second time, for the fallback. There is no
   // fallback if the store has answered with an error, because it may know of other holders, nor with
-  // Claim::once, whose markers are in the store. `claims` begins with the claim for NAME. A wait for the
+  // Claim::once, whose marks are in the store. `claims` begins with the claim for NAME. A wait for the
   // store is logged for NAME only. This function does not log a fallback; see log_fallback().
   Result<AcquireResult> acquire_or_fall_back(std::vector<Claim> claims,
                                              const std::function<Result<AcquireResult>()>& acquire);
 
   // Call this from the `acquire` callback. It tells `policy` whether a fallback is available, and installs
   // the callbacks that report and log an outage of the store. With --on-gone reclaim and a store with leases,
-  // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free; with --once, WaitPolicy::await_marker.
+  // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free; with --once, WaitPolicy::await_mark.
   void observe(WaitPolicy& policy);
 
   // Rules a fallback out from now on. `why` becomes the hint of the store's error.

@@ -32,7 +32,8 @@ LockSet::LockSet(Acquirer acquirer, std::vector<Claim> claims) : acquirer_(std::
     claim.earlier_locks = locks_.size();
     if (claim.lock.key == first) first_ = locks_.size();
     acquisitions_.push_back(acquirer_(claim));
-    locks_.push_back({.name = claim.lock.as_typed(), .claim = std::move(claim)});
+    locks_.push_back({claim.lock.as_typed()});
+    locks_.back().claim = std::move(claim);
   }
   last_name_ = locks_.front().name;
 }

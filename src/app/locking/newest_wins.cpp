@@ -133,9 +133,9 @@ Result<bool> NewestWins::is_nested(Instant deadline, Interrupt interrupt) const 
 
 // Whether the run is going to be skipped by --once. Such a run must not take the place of one that has work.
 bool NewestWins::is_done(Instant deadline) const {
-  MarkerStore* const markers = context_.store->facets().markers;
-  return claim_.once && markers != nullptr &&
-         markers->marker(claim_.lock, claim_.once->key, deadline).value_or(std::nullopt);
+  MarkStore* const marks = context_.store->facets().marks;
+  return claim_.once && marks != nullptr &&
+         marks->mark(claim_.lock, claim_.once->key, deadline).value_or(std::nullopt);
 }
 
 // Sets `superseded_` if the store knows a newer request. Otherwise it records ours, also if the store has

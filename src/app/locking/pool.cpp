@@ -20,7 +20,7 @@ constexpr std::size_t k_most_places = 4;
 // earlier waiters tend to come first and a crowd does not load the store.
 constexpr Duration k_pool_poll = Milliseconds(200);
 constexpr Duration k_slowest_pool_poll = Milliseconds(1000);
-// One thread listens to its places in turn, to each for this long. A round must be much shorter than the time
+// One thread listens to its places in turn, to each for this long. A pass must be much shorter than the time
 // after which a store passes over a silent waiter.
 constexpr Duration k_listen_at_front = Milliseconds(15);
 constexpr Duration k_listen_behind = Milliseconds(50);
@@ -144,9 +144,8 @@ class Pool::Waiter final : public Acquisition {
   // The store refuses only an item that is paused itself, and knows nothing of the pool.
   Status read_pause() {
     const Instant deadline = BootClock::now() + request_time_;
-    if (MarkerStore* const markers = store_.facets().markers; is_blind_) {
-      if (markers != nullptr)
-        pause_ = markers->marker(claim_.lock, k_pause_key, deadline).value_or(std::nullopt);
+    if (MarkStore* const marks = store_.facets().marks; is_blind_) {
+      if (marks != nullptr) pause_ = marks->mark(claim_.lock, k_pause_key, deadline).value_or(std::nullopt);
       return {};
     }
     KLOCK_CHECK(inspect_with_pool({}, deadline));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Brings the files of some work to the disk, so that a power cut cannot leave its marker without them. klock
+// Brings the files of some work to the disk, so that a power cut cannot leave its mark without them. klock
 // does not know which files those are, so a child calls sync(2). That call reports no errors, so the file
 // systems that the command holds open anyway also get syncfs(2). Holding any other would make its umount
 // fail.

@@ -13,12 +13,12 @@
 namespace klock {
 
 std::vector<OtherMarks> read_other_marks(const Context& context, const std::string& subject,
-                                         const std::vector<MarkerName>& markers) {
+                                         const std::vector<MarkName>& names) {
   HostStore* const host = context.store->facets().host;
-  if (host == nullptr || markers.empty()) return {};
+  if (host == nullptr || names.empty()) return {};
   const bool is_by_hand =
       geteuid() == 0 && (variable_if_set("SUDO_USER") != nullptr || isatty(STDERR_FILENO) != 0);
-  std::vector<OtherMarks> marks = host->other_marks(markers, is_by_hand);
+  std::vector<OtherMarks> marks = host->other_marks(names, is_by_hand);
   tell_of_missing(context, subject, false);
   return marks;
 }
@@ -43,7 +43,7 @@ Status check_earlier_number(const Context& context) {
 
 Status check_other_marks(const Context& context, const LockName& lock, const Once& once) {
   KLOCK_CHECK(check_earlier_number(context));
-  const auto marks = read_other_marks(context, lock.as_typed(), marker_names(lock, once));
+  const auto marks = read_other_marks(context, lock.as_typed(), mark_names(lock, once));
   if (marks.empty()) return {};
   return Unexpected(marked_elsewhere(once.typed, marks.front()));
 }

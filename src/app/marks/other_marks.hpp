@@ -12,7 +12,7 @@ namespace klock {
 // about two seconds at most, and names the directories that fail in a warning about `subject`. Only the
 // default store has other directories.
 std::vector<OtherMarks> read_other_marks(const Context& context, const std::string& subject,
-                                         const std::vector<MarkerName>& markers);
+                                         const std::vector<MarkName>& marks);
 
 // The refusal of `work`, which `place` has marked.
 Error marked_elsewhere(const std::string& work, const OtherMarks& place);

@@ -90,17 +90,17 @@ Status add_batches_of_user(const Context& context, std::vector<JobStatus> jobs, 
 }  // namespace
 
 Status drop_marked_failures(const Context& context, const FailuresOfBatches& batches, Interrupt interrupt) {
-  std::vector<MarkerName> markers;
+  std::vector<MarkName> names;
   for (const auto& [batch, failures] : batches)
     for (const ItemFailure& failure : *failures)
-      markers.push_back({{failure.lock, batch->key + failure.lock.substr(batch->name.size())}, failure.key});
-  BriefMarkers marks;
-  while (marks.size() < markers.size()) {
-    const auto rest = std::span(markers).subspan(marks.size());
+      names.push_back({{failure.lock, batch->key + failure.lock.substr(batch->name.size())}, failure.key});
+  BriefMarks marks;
+  while (marks.size() < names.size()) {
+    const auto rest = std::span(names).subspan(marks.size());
     const auto some = rest.first(std::min(rest.size(), k_failures_per_request));
-    auto read = context.store->facets().markers->read_markers({some.begin(), some.end()}, context.deadline(),
-                                                              interrupt);
-    if (!read && read.error().kind == ErrorKind::refused) read = BriefMarkers(some.size());
+    auto read =
+        context.store->facets().marks->read_marks({some.begin(), some.end()}, context.deadline(), interrupt);
+    if (!read && read.error().kind == ErrorKind::refused) read = BriefMarks(some.size());
     KLOCK_CHECK(read);
     marks.insert(marks.end(), read->begin(), read->end());
   }

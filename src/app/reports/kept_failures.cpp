@@ -20,10 +20,11 @@ Result<std::optional<BatchReport>> report_that_counts(const Context& context, co
   return job.first_start_ms && is_outdated(*report, job, true) ? std::nullopt : report;
 }
 
-Result<std::string> next_kept_text(const Context& context, const LockName& batch, BatchReport call,
-                                   const CallEnd& end, const StoredReport& stored, Interrupt interrupt) {
-  call.time_ms = boot_ms(BootClock::now());
-  const auto own = parse_report(report_text(call, batch, stored.now_ms - call.time_ms), batch);
+Result<std::string> next_kept_text(const Context& context, const LockName& batch, BatchReport invocation,
+                                   const InvocationEnd& end, const StoredReport& stored,
+                                   Interrupt interrupt) {
+  invocation.time_ms = boot_ms(BootClock::now());
+  const auto own = parse_report(report_text(invocation, batch, stored.now_ms - invocation.time_ms), batch);
   KLOCK_TRY(kept, report_that_counts(context, batch, stored.text, interrupt));
   if (!own || (!kept && own->failed == 0)) return std::string();
   std::vector<ItemFailure> failures = kept ? kept->failures : std::vector<ItemFailure>();
@@ -36,15 +37,15 @@ Result<std::string> next_kept_text(const Context& context, const LockName& batch
 
 }  // namespace
 
-Status keep_failures(const Context& context, const LockName& batch, const BatchReport& call,
-                     const CallEnd& end, Duration time, Interrupt interrupt) {
+Status keep_failures(const Context& context, const LockName& batch, const BatchReport& invocation,
+                     const InvocationEnd& end, Duration time, Interrupt interrupt) {
   ReportStore& store = *context.store->facets().reports;
   const ReportName name{batch, k_report_with_failures};
-  // Each further try follows the write of another call, so all calls get through.
+  // Each further try follows the write of another invocation, so all invocations get through.
   for (int tries = 0; tries < k_most_tries; ++tries) {
     KLOCK_TRY(stored, store.read_reports({name}, BootClock::now() + time, interrupt));
     const std::string& before = stored.front().text;
-    KLOCK_TRY(after, next_kept_text(context, batch, call, end, stored.front(), interrupt));
+    KLOCK_TRY(after, next_kept_text(context, batch, invocation, end, stored.front(), interrupt));
     if (after == before) return {};
     KLOCK_TRY(is_replaced, store.replace_report(name, before, after, BootClock::now() + time, interrupt));
     if (is_replaced) return {};

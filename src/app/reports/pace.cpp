@@ -20,10 +20,10 @@ void Pace::note(std::size_t done, Instant now) {
   if (!confirmed_.empty() && done < confirmed_.back().done) confirmed_.clear();
 }
 
-void Pace::confirm(std::size_t slots) {
+void Pace::confirm(std::size_t workers) {
   if (!latest_ || (!confirmed_.empty() && confirmed_.back().done == latest_->done)) return;
   confirmed_.push_back(*latest_);
-  const std::size_t marks = std::max(k_pace_marks, 3 * slots);
+  const std::size_t marks = std::max(k_pace_marks, 3 * workers);
   while (confirmed_.size() > 2 && latest_->since - confirmed_[1].since >= k_pace_time &&
          latest_->done - confirmed_[1].done >= marks)
     confirmed_.pop_front();

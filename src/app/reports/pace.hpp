@@ -8,7 +8,7 @@
 
 namespace klock {
 
-// A call keeps the times of its report by BootClock, until the store's clock is known.
+// An invocation keeps the times of its report by BootClock, until the store's clock is known.
 inline std::int64_t boot_ms(Instant time) {
   return std::chrono::floor<Milliseconds>(time.time_since_epoch()).count();
 }
@@ -17,11 +17,11 @@ inline std::int64_t boot_ms(Instant time) {
 // together also end together, so the time must include three marks for each item that can run at once, too.
 class Pace {
  public:
-  // `done` items are known to be done at `now`. Other calls may have done more.
+  // `done` items are known to be done at `now`. Other invocations may have done more.
   void note(std::size_t done, Instant now);
-  // Says that no further item is done. Only such counts give a rate. `slots` is the number of items that all
-  // calls can run at once.
-  void confirm(std::size_t slots);
+  // Says that no further item is done. Only such counts give a rate. `workers` is the number of items that
+  // all invocations can run at once.
+  void confirm(std::size_t workers);
 
   // When `total` items will be done, in boot_ms(). nullopt if there is no rate, or so many are done.
   std::optional<Estimate> estimate(std::size_t total) const;

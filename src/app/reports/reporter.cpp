@@ -41,7 +41,7 @@ void Reporter::keep_reporting() {
     const Context context = reopen_context(context_);
     running_place_ = report->id;
     const KeptConnection connection(*context.store);
-    // The failures must outlast a call that is killed.
+    // The failures must outlast an invocation that is killed.
     const bool has_new_failure = report->failed_here != (stored ? stored->failed_here : 0);
     const Duration time = context.settings.store_timeout.value;
     const bool is_kept = !has_new_failure ||
@@ -58,7 +58,7 @@ void Reporter::stop() {
   thread_.join();
 }
 
-void Reporter::finish(std::optional<BatchReport> last, const CallEnd& end, Duration time) {
+void Reporter::finish(std::optional<BatchReport> last, const InvocationEnd& end, Duration time) {
   stop();
   const KeptConnection connection(*context_.store);
   if (last) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Stores the reports of one call of `klock each`. A report is only for people, so a failure to store it shows
-// only with -v, and a thread of its own keeps a silent store from delaying the items.
+// Stores the reports of one invocation of `klock each`. A report is only for people, so a failure to store it
+// shows only with -v, and a thread of its own keeps a silent store from delaying the items.
 #pragma once
 
 #include "app/context.hpp"
@@ -10,7 +10,7 @@
 
 namespace klock {
 
-// For the main thread of the klock process, while the call holds the batch's name.
+// For the main thread of the klock process, while the invocation holds the batch's name.
 class Reporter {
  public:
   // Returns the present report with its times in boot_ms(), or nullopt if there is none now. It is called in
@@ -21,9 +21,9 @@ class Reporter {
   Reporter(const Context& context, LockName batch, Source source);
   ~Reporter() { stop(); }
 
-  // Calls keep_failures() with `last`, stores that report unless the call has succeeded, and removes the
-  // running report. Each step gets `time`, and none follows an outage.
-  void finish(std::optional<BatchReport> last, const CallEnd& end, Duration time);
+  // Calls keep_failures() with `last`, stores that report unless the invocation has succeeded, and removes
+  // the running report. Each step gets `time`, and none follows an outage.
+  void finish(std::optional<BatchReport> last, const InvocationEnd& end, Duration time);
 
  private:
   void keep_reporting();

@@ -88,9 +88,9 @@ Result<std::optional<Pause>> PauseCheck::find_pause(const std::vector<LockName>&
     // A pause leaves the nested runs of a holder alone.
     if (states && is_among(states->at(i).holders, plan_.claims.front().ancestors)) continue;
     // A user may have the right to take locks, and so to read marks, but not to inspect locks.
-    MarkerStore* const markers = store_.facets().markers;
-    if (!states && markers == nullptr) continue;
-    auto pause = states ? states->at(i).pause : markers->marker(names[i], k_pause_key, deadline);
+    MarkStore* const marks = store_.facets().marks;
+    if (!states && marks == nullptr) continue;
+    auto pause = states ? states->at(i).pause : marks->mark(names[i], k_pause_key, deadline);
     if (!pause && is_transient(pause.error().kind)) return pause;
     if (!pause || !*pause) continue;
     paused_name_ = names[i].as_typed();

@@ -86,7 +86,8 @@ void wait_for_setsid(CommandOptions& command) {
 
 ProcessInfo describe_holder_of(const Plan& plan, const RunRequest& request, const Settings& settings) {
   const std::vector<std::string>& argv = plan.command.argv;
-  // A call of `klock each` takes its lock even without a program, and the word in its place may be a secret.
+  // An invocation of `klock each` takes its lock even without a program, and the word in its place may be a
+  // secret.
   ProcessInfo who =
       describe_self(plan.missing ? "klock" : std::string(base_name(argv[0])), settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(argv);

@@ -32,8 +32,8 @@ struct Plan {
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;
-  bool is_call = false;      // of `klock each`, so a guard that still lives has another command
-  bool is_for_file = false;  // set by the dry run of `klock flock`
+  bool is_invocation = false;  // of `klock each`, so a guard that still lives has another command
+  bool is_for_file = false;    // set by the dry run of `klock flock`
 };
 
 // Errors: usage and config; system (no random numbers).

@@ -11,7 +11,7 @@ namespace {
 
 void warn_of_lost_record(const Run& run) {
   HostStore* const host = run.context().store->facets().host;
-  if (host == nullptr || run.request.once || run.plan.claims.front().job->is_call) return;
+  if (host == nullptr || run.request.once || run.plan.claims.front().job->is_invocation) return;
   if (const Status place = run.request.expect ? host->check_place() : host->check_account(); !place)
     run.warn(
         Warning{"warning: klock jobs may miss this run: " + place.error().what, place.error().hint.text});

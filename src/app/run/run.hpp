@@ -97,12 +97,12 @@ struct Work {
   std::optional<std::string> output = {};        // is stored for a failure, in place of the end of --output
 };
 
-// For --once, under the locks: checks that the marker could be written and is in no other state directory,
+// For --once, under the locks: checks that the mark could be written and is in no other state directory,
 // and sets Run::flush, except with --no-sync. Otherwise releases the locks, reports the failure, and returns
 // false.
 Result<bool> prepare_mark(Run& run);
 
-// For report_work(): a run with --once gets status 0 only if its marker is stored.
+// For report_work(): a run with --once gets status 0 only if its mark is stored.
 void report_mark(Run& run, const Work& work);
 
 // Runs the check of --unless, if there is one, and then the command, unless the check's answer forbids that.
@@ -119,7 +119,7 @@ std::vector<std::string> begin_work(Run& run);
 // what it finds to `work`.
 void release_locks(Run& run, Work& work, Duration longest = Duration::max());
 
-// The hint for a command whose status may be due only to the pipefail that klock has set for its marker, or
+// The hint for a command whose status may be due only to the pipefail that klock has set for its mark, or
 // else "".
 std::string broken_pipe_hint(const std::optional<std::string>& shell_command, const CommandOutcome& end);
 

@@ -59,11 +59,11 @@ class LockWait {
     if (superseded) run_.outcome.report.reason = *newest_->superseded();
     run_.context().explain(run_.request.name, superseded ? run_.outcome.report.reason
                                                          : "skipped: " + *run_.request.once + " was " +
-                                                               describe_marker(done.marker));
+                                                               describe_mark(done.mark));
     const Context& context = run_.context();
     const Status extended = superseded ? Status()
-                                       : extend_marker(*context.store, run_.plan.claims.front(), done.marker,
-                                                       context.deadline(), interrupt_);
+                                       : extend_mark(*context.store, run_.plan.claims.front(), done.mark,
+                                                     context.deadline(), interrupt_);
     if (!extended)
       context.tell(run_.request.name, "the mark could not be extended: " + extended.error().what);
     run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
@@ -128,7 +128,7 @@ class LockWait {
   std::unique_ptr<Acquisition> start(const Claim& claim) {
     LockStore& store = *run_.context().store;
     if (pool_ != nullptr) return pool_->acquire(store, claim);
-    return with_typed_marker(store, claim, newest_ ? newest_->acquire(claim) : store.acquire(claim));
+    return with_typed_mark(store, claim, newest_ ? newest_->acquire(claim) : store.acquire(claim));
   }
 
   Instant show_progress(const std::string& name, const Busy& busy) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What a run does before and after its command, so that the marker of --once means that the work is done.
-#include "app/marks/late_marker.hpp"
+// What a run does before and after its command, so that the mark of --once means that the work is done.
+#include "app/marks/late_mark.hpp"
 #include "app/marks/other_marks.hpp"
 #include "app/run/run.hpp"
 #include "app/run/shell_command.hpp"
@@ -26,9 +26,9 @@ std::string marking_command(const Run& run) {
 
 Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
-  KLOCK_TRY(markers, run.context().store->markers());
+  KLOCK_TRY(marks, run.context().store->marks());
   const Claim& claim = run.plan.claims.front();
-  const Status prepared = markers->prepare_markers();
+  const Status prepared = marks->prepare_marks();
   if (const Status ready = prepared ? check_other_marks(run.context(), claim.lock, *claim.once) : prepared;
       !ready) {
     run.command.reset();

@@ -84,7 +84,7 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 void record_failed_start(const Run& run) {
   const Claim& claim = run.plan.claims.front();
   std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
-  if (const auto& missing = run.plan.missing; run.request.output || claim.job->is_call)
+  if (const auto& missing = run.plan.missing; run.request.output || claim.job->is_invocation)
     lines += output_line(
         claim, missing ? text_of_failed_start(missing->error) : "klock: " + run.outcome.report.reason + '\n');
   JobWriter(run.context()).append(claim.job->name, lines);
@@ -128,7 +128,7 @@ void record_in_guard(const Run& run, bool started) {
                          &JobRun::id) == 0)
     return;
   Event end = event_of(EventKind::released, claim);
-  end.result = result_of(claim, started, false);
+  end.result = result_of(claim, started, run.in_guard.has_succeeded);
   writer.append(claim.job->name, job_line(end));
 }
 

@@ -19,7 +19,7 @@ std::vector<std::string> shell_command(const std::string& text);
 // the shell is of the POSIX family.
 bool needs_pipefail(std::string_view text);
 
-// Like shell_command(), for work that gets a marker if it exits with 0, so that a failed pipeline must fail.
+// Like shell_command(), for work that gets a mark if it exits with 0, so that a failed pipeline must fail.
 // The first call with a pipeline may run the shell, to see whether it has pipefail. Errors: usage, if neither
 // that shell nor a bash has it, or if it would change the meaning of a pipeline into grep -q. The result has
 // `text` at the end of the word after "-c".

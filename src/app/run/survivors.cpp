@@ -25,7 +25,7 @@ std::vector<ProcessFacts> survivors_since(const Plan& plan, Instant since) {
   for (ProcessFacts& again : all_descendants(getpid())) found.push_back(std::move(again));
   std::set<pid_t> of_others;
   for (const ProcessFacts& one : found)
-    if (plan.is_call && ((one.parent == getpid() && is_guard(one)) || of_others.contains(one.parent)))
+    if (plan.is_invocation && ((one.parent == getpid() && is_guard(one)) || of_others.contains(one.parent)))
       of_others.insert(one.pid);
   std::erase_if(found, [&](const ProcessFacts& one) {
     const bool is_older = one.state != 0 && one.started + k_clock_tick < since;

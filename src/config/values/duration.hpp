@@ -11,7 +11,7 @@
 namespace klock {
 
 inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
-inline constexpr Duration k_longest_marker_life = std::chrono::days(3653);  // ten years, with their leap days
+inline constexpr Duration k_longest_mark_life = std::chrono::days(3653);  // ten years, with their leap days
 
 // Parses a duration as klock(1), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M",
 // "00:05:00". Signs and exponents are not accepted. Returns nullopt if `text` is not a duration or is longer

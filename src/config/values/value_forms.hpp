@@ -45,10 +45,10 @@ constexpr ValueForm a_duration() {
           .expected = "a duration (500ms, 15s, 2m, 1.5h, 1h30m, 1d; at most 365d)"};
 }
 
-constexpr ValueForm a_marker_life() {
+constexpr ValueForm a_mark_life() {
   ValueForm life = a_duration();
   life.expected = "a duration (15m, 1.5h, 1h30m, 30d, 10y; at most 3653d)";
-  life.longest = k_longest_marker_life;
+  life.longest = k_longest_mark_life;
   return life;
 }
 

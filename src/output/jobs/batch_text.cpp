@@ -14,8 +14,8 @@ namespace {
 
 constexpr std::size_t k_items_in_status = 5;
 constexpr std::size_t k_cells_in_status = 20;
-// The store does not hear of a start. But a call gives a lock back if its item has not started within a
-// second.
+// The store does not hear of a start. But an invocation gives a lock back if its item has not started within
+// a second.
 constexpr Milliseconds k_surely_started(1500);
 
 std::string counts_line(const BatchStatus& batch, bool has_bar) {

@@ -53,7 +53,7 @@ std::string describe_job_run(const JobRun& run) {
 
 // nullptr if there is none to show.
 const JobRun* last_run_of(const JobStatus& job) {
-  if (job.batch && job.batch->left_call) return &*job.batch->left_call;
+  if (job.batch && job.batch->left_invocation) return &*job.batch->left_invocation;
   return job.runs.empty() ? nullptr : &job.runs.front();
 }
 

@@ -12,7 +12,7 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/job_file.hpp"
-#include "store/local/history/markers.hpp"
+#include "store/local/history/marks.hpp"
 #include "store/local/history/pauses.hpp"
 #include "store/local/history/report_files.hpp"
 #include "store/local/history/statistics_file.hpp"
@@ -47,13 +47,13 @@ constexpr Capabilities k_capabilities{.leases = false,
                                       .logs_events = false,
                                       .no_replicas = "the store of this host has no replicas"};
 
-class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, NewestStore, JobStore {
+class LocalStore final : public LockStore, MarkStore, History, Diagnostics, NewestStore, JobStore {
  public:
   LocalStore(const std::string& directory, const StateDirectory& state, std::string prefix,
              const std::string& cross_user)
       : LockStore(k_capabilities),
         directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
-        markers_(state),
+        marks_(state),
         events_(state),
         item_events_(state, "events.log.items"),
         statistics_(state),
@@ -86,34 +86,34 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return {this, this, this, this, this, nullptr, &reports_, host_ ? &*host_ : nullptr};
   }
 
-  Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
-    return markers_.find(lock.key, key);
+  Result<std::optional<Mark>> mark(const LockName& lock, const std::string& key, Instant) override {
+    return marks_.find(lock.key, key);
   }
-  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
-    return markers_.read(markers);
+  Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant, Interrupt) override {
+    return marks_.read(marks);
   }
-  Status prepare_markers() override {
+  Status prepare_marks() override {
     if (host_) KLOCK_CHECK(host_->check_place());
-    return markers_.directory().try_writing();
+    return marks_.directory().try_writing();
   }
-  Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
-    for (const auto& [claim, note] : markers) {
-      KLOCK_TRY(earlier, markers_.find(claim.lock.key, claim.once->key));
-      if (!earlier) KLOCK_CHECK(markers_.put(claim.lock.key, *claim.once, claim.who, note, claim.is_item));
+  Status add_marks(const std::vector<NewMark>& marks, Instant, Interrupt) override {
+    for (const auto& [claim, note] : marks) {
+      KLOCK_TRY(earlier, marks_.find(claim.lock.key, claim.once->key));
+      if (!earlier) KLOCK_CHECK(marks_.put(claim.lock.key, *claim.once, claim.who, note, claim.is_item));
     }
-    flush_markers();
+    flush_marks();
     return {};
   }
-  void flush_markers() override { markers_.directory().flush(); }
-  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant, Interrupt) override {
-    return markers_.extend(markers, keep);
+  void flush_marks() override { marks_.directory().flush(); }
+  Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant, Interrupt) override {
+    return marks_.extend(marks, keep);
   }
-  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
-    return markers_.clear(lock.key, key);
+  Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant) override {
+    return marks_.clear(lock.key, key);
   }
-  Status clear_markers(const std::vector<MarkerName>& markers, Instant) override {
-    for (const auto& [lock, key] : markers) KLOCK_CHECK(markers_.clear(lock.key, key));
-    markers_.directory().flush();
+  Status clear_marks(const std::vector<MarkName>& marks, Instant) override {
+    for (const auto& [lock, key] : marks) KLOCK_CHECK(marks_.clear(lock.key, key));
+    marks_.directory().flush();
     return {};
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,
@@ -124,7 +124,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     std::vector<Finding> findings = examine_directory(*directory_);
     if (host_) findings.push_back(host_->examine());
     for (const auto& fault :
-         {events_.examine(), statistics_.examine(), jobs_.examine(), markers_.directory().examine()})
+         {events_.examine(), statistics_.examine(), jobs_.examine(), marks_.directory().examine()})
       if (fault) findings.push_back(*fault);
     if (!directory_->cross_user().empty())
       findings.push_back(examine_cross_user_directory(directory_->cross_user()));
@@ -178,13 +178,13 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant) override {
     KLOCK_CHECK(directory_->prepare());
     if (host_) KLOCK_CHECK(host_->check_place());
-    KLOCK_CHECK(markers_.put(lock.key, {k_pause_key, time}, who));
+    KLOCK_CHECK(marks_.put(lock.key, {k_pause_key, time}, who));
     return host_ ? host_->spread_pause(lock, who, time) : Status();
   }
   // Our own copy goes last, so that the job shows as paused for as long as any copy is left.
   Result<bool> resume(const LockName& lock, Instant) override {
     KLOCK_TRY(was_spread, host_ ? host_->end_spread_pause(lock) : false);
-    KLOCK_TRY(was_here, markers_.clear(lock.key, k_pause_key));
+    KLOCK_TRY(was_here, marks_.clear(lock.key, k_pause_key));
     return was_spread || was_here;
   }
 
@@ -199,11 +199,11 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
     return written;
   }
   std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
-    return std::make_shared<const LocalClaim>(directory_, markers_, events_, prefix_, std::move(claim));
+    return std::make_shared<const LocalClaim>(directory_, marks_, events_, prefix_, std::move(claim));
   }
   Result<LockState> read_state(const LockName& lock, QueueDetail detail) const {
     KLOCK_TRY(state, read_holds(lock, detail));
-    state.pause = binding_pause(markers_, lock, prefix_);
+    state.pause = binding_pause(marks_, lock, prefix_);
     return state;
   }
   Result<LockState> read_holds(const LockName& lock, QueueDetail detail) const;
@@ -211,7 +211,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   std::vector<Event> log_expired(const std::set<std::string>& known);
 
   const std::shared_ptr<const LockDirectory> directory_;
-  const Markers markers_;
+  const Marks marks_;
   const EventFile events_;
   const EventFile
       item_events_;  // has those with Event::Scope::statistics, only to find the holds that expire

@@ -16,7 +16,7 @@
 //   holder of several locks keeps at most about a sixth of the limit.
 // - The observers are `wait`, `pause -w`, `watch`, `log -f`, a script that waits out a pause, and
 //   `force-release` after two seconds.
-// - Any other wait, as for the file of `klock flock` or for a late marker, keeps no connection.
+// - Any other wait, as for the file of `klock flock` or for a late mark, keeps no connection.
 #pragma once
 
 #include "store/postgres/shared_connection.hpp"

@@ -28,7 +28,7 @@ bool has_expired_hold(const rules::Record& record) {
 }
 
 class Store final : public LockStore,
-                    MarkerStore,
+                    MarkStore,
                     NewestStore,
                     History,
                     Diagnostics,
@@ -72,7 +72,7 @@ class Store final : public LockStore,
     return done(rules::evict_all(backend_, request, holders));
   }
   Facets facets() override {
-    return {.markers = this,
+    return {.marks = this,
             .history = this,
             .diagnostics = this,
             .newest = this,
@@ -86,24 +86,23 @@ class Store final : public LockStore,
   Instant rest(Instant deadline, Interrupt interrupt) override;
   Instant end_round(bool is_last, Instant deadline, Interrupt interrupt) override;
 
-  Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
-                                       Instant deadline) override {
-    return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
+  Result<std::optional<Mark>> mark(const LockName& lock, const std::string& key, Instant deadline) override {
+    return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::mark_of));
   }
-  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
-                                    Interrupt interrupt) override {
-    return done(find_markers(database(), markers, {deadline, interrupt}));
+  Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant deadline,
+                                Interrupt interrupt) override {
+    return done(find_marks(database(), marks, {deadline, interrupt}));
   }
-  Status add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) override;
-  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
-                        Interrupt interrupt) override {
-    return done(extend_marker_rows(database(), markers, keep, {deadline, interrupt}));
+  Status add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) override;
+  Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
+                      Interrupt interrupt) override {
+    return done(extend_mark_rows(database(), marks, keep, {deadline, interrupt}));
   }
-  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
-    return done(delete_marker(database(), lock.key, key, {deadline}));
+  Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) override {
+    return done(delete_mark(database(), lock.key, key, {deadline}));
   }
-  Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override {
-    return done(delete_markers(database(), markers, Commit::durable, {deadline}));
+  Status clear_marks(const std::vector<MarkName>& marks, Instant deadline) override {
+    return done(delete_marks(database(), marks, Commit::durable, {deadline}));
   }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override {
@@ -135,7 +134,7 @@ class Store final : public LockStore,
     return done(write_pause(database(), lock.key, who, time, {deadline}));
   }
   Result<bool> resume(const LockName& lock, Instant deadline) override {
-    return clear_marker(lock, k_pause_key, deadline);
+    return clear_mark(lock, k_pause_key, deadline);
   }
   Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,
                                                  Interrupt interrupt) override {
@@ -198,14 +197,14 @@ Instant Store::go_offline() {
   return BootClock::now() + pause + Duration(random_below(static_cast<std::uint64_t>(pause.count())));
 }
 
-Status Store::add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) {
+Status Store::add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) {
   const KeptConnection connection(*this);
   std::deque<rules::Transaction> transactions;
   std::vector<rules::Transaction*> all;
-  for (const NewMarker& marker : markers) {
+  for (const NewMark& mark : marks) {
     transactions.push_back(
-        {{.key = marker.claim.lock.key, .once = marker.claim.once->key, .is_urgent = true},
-         [&](const rules::Record& record) { return rules::add_marker(record, marker.claim, marker.note); }});
+        {{.key = mark.claim.lock.key, .once = mark.claim.once->key, .is_urgent = true},
+         [&](const rules::Record& record) { return rules::add_mark(record, mark.claim, mark.note); }});
     all.push_back(&transactions.back());
   }
   rules::transact_all(backend_, all, {deadline, interrupt});

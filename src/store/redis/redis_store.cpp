@@ -30,7 +30,7 @@ namespace {
 constexpr std::size_t k_batch = 1000;  // list() reads this many locks in one batch
 
 class Store final : public LockStore,
-                    MarkerStore,
+                    MarkStore,
                     History,
                     Diagnostics,
                     NewestStore,
@@ -67,15 +67,14 @@ class Store final : public LockStore,
     pipeline_.reset();
   }
 
-  Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
-                                       Instant deadline) override;
-  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant deadline,
-                                    Interrupt interrupt) override;
-  Status add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) override;
-  Status extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
-                        Interrupt interrupt) override;
-  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
-  Status clear_markers(const std::vector<MarkerName>& markers, Instant deadline) override;
+  Result<std::optional<Mark>> mark(const LockName& lock, const std::string& key, Instant deadline) override;
+  Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant deadline,
+                                Interrupt interrupt) override;
+  Status add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) override;
+  Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
+                      Interrupt interrupt) override;
+  Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) override;
+  Status clear_marks(const std::vector<MarkName>& marks, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
                                    Interrupt interrupt) override;
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
@@ -91,7 +90,7 @@ class Store final : public LockStore,
   Result<bool> forget_job(const std::string& name, Instant deadline) override;
   Status pause(const LockName& lock, const ProcessInfo& who, Duration time, Instant deadline) override;
   Result<bool> resume(const LockName& lock, Instant deadline) override {
-    return clear_marker(lock, k_pause_key, deadline);
+    return clear_mark(lock, k_pause_key, deadline);
   }
   Result<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,
                                                  Interrupt interrupt) override {
@@ -102,7 +101,7 @@ class Store final : public LockStore,
   Result<bool> replace_report(const ReportName& name, const std::string& before, const std::string& after,
                               Instant deadline, Interrupt interrupt) override;
   Status remove_reports(const std::vector<ReportName>& names, Instant deadline) override {
-    return clear_markers(as_markers(names), deadline);
+    return clear_marks(as_marks(names), deadline);
   }
 
  private:
@@ -201,63 +200,63 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
   return states;
 }
 
-Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
+Result<std::optional<Mark>> Store::mark(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = once_key(lock.key, key);
   Client client(topology_, once, {}, role_check_, idle_);
   KLOCK_TRY(stored, plain(client.command({"GET", once}, deadline, Interrupt{})));
   if (stored.type == Reply::Type::nil) return std::nullopt;
   KLOCK_TRY(left, plain(client.command({"PTTL", once}, deadline, Interrupt{})));
-  return parse_marker(key, stored.text, left.integer);
+  return parse_mark(key, stored.text, left.integer);
 }
 
 // Both a user who may only lock and a user who may only look have the right to GET. Unlike PTTL and EXISTS,
 // GET counts as a use of the key, so a server that evicts keys prefers others.
-Result<BriefMarkers> Store::read_markers(const std::vector<MarkerName>& markers, Instant deadline,
-                                         Interrupt interrupt) {
-  KLOCK_TRY(replies, plain(new_reader().send_for_markers("GET", markers, deadline, interrupt)));
-  BriefMarkers marked;
+Result<BriefMarks> Store::read_marks(const std::vector<MarkName>& marks, Instant deadline,
+                                     Interrupt interrupt) {
+  KLOCK_TRY(replies, plain(new_reader().send_for_marks("GET", marks, deadline, interrupt)));
+  BriefMarks marked;
   for (const Reply& reply : replies)
-    marked.push_back(reply.type == Reply::Type::nil ? std::nullopt : std::optional(brief_marker(reply.text)));
+    marked.push_back(reply.type == Reply::Type::nil ? std::nullopt : std::optional(brief_mark(reply.text)));
   return marked;
 }
 
-Status Store::clear_markers(const std::vector<MarkerName>& markers, Instant deadline) {
-  KLOCK_CHECK(plain(new_reader().send_for_markers("DEL", markers, deadline, {})));
+Status Store::clear_marks(const std::vector<MarkName>& marks, Instant deadline) {
+  KLOCK_CHECK(plain(new_reader().send_for_marks("DEL", marks, deadline, {})));
   return {};
 }
 
-Status Store::add_markers(const std::vector<NewMarker>& markers, Instant deadline, Interrupt interrupt) {
-  std::vector<MarkerName> names;
-  for (const auto& [claim, note] : markers) names.push_back({claim.lock, claim.once->key});
+Status Store::add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) {
+  std::vector<MarkName> names;
+  for (const auto& [claim, note] : marks) names.push_back({claim.lock, claim.once->key});
   const auto arguments = [&](std::size_t position) -> std::vector<std::string> {
-    const auto& [claim, note] = markers[position];
-    return {marker_json(claim.who, claim.once->is_fixed, note), "PX",
+    const auto& [claim, note] = marks[position];
+    return {mark_json(claim.who, claim.once->is_fixed, note), "PX",
             std::to_string(std::chrono::ceil<Milliseconds>(claim.once->keep).count()), "NX"};
   };
   KLOCK_CHECK(plain(LockReader(topology_, prefix_, {}, idle_)
-                        .send_for_markers("SET", names, deadline, interrupt, arguments)));
+                        .send_for_marks("SET", names, deadline, interrupt, arguments)));
   return {};
 }
 
-Status Store::extend_markers(const std::vector<MarkerName>& markers, Duration keep, Instant deadline,
-                             Interrupt interrupt) {
+Status Store::extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
+                           Interrupt interrupt) {
   const KeptConnection connection(*this);
   LockReader reader = new_reader();
-  KLOCK_TRY(left, plain(reader.send_for_markers("PTTL", markers, deadline, interrupt)));
-  std::vector<MarkerName> due;
-  for (std::size_t i = 0; i < markers.size(); ++i)
-    if (left[i].integer >= 0 && left[i].integer < k_marker_due.count()) due.push_back(markers[i]);
-  KLOCK_TRY(texts, plain(reader.send_for_markers("GET", due, deadline, interrupt)));
-  std::vector<MarkerName> extended;
+  KLOCK_TRY(left, plain(reader.send_for_marks("PTTL", marks, deadline, interrupt)));
+  std::vector<MarkName> due;
+  for (std::size_t i = 0; i < marks.size(); ++i)
+    if (left[i].integer >= 0 && left[i].integer < k_mark_due.count()) due.push_back(marks[i]);
+  KLOCK_TRY(texts, plain(reader.send_for_marks("GET", due, deadline, interrupt)));
+  std::vector<MarkName> extended;
   for (std::size_t i = 0; i < due.size(); ++i)
-    if (!parse_marker({}, texts[i].text, 0).is_fixed) extended.push_back(due[i]);
+    if (!parse_mark({}, texts[i].text, 0).is_fixed) extended.push_back(due[i]);
   const std::string life = std::to_string(std::chrono::ceil<Milliseconds>(keep).count());
-  KLOCK_CHECK(plain(reader.send_for_markers("PEXPIRE", extended, deadline, interrupt,
-                                            [&](std::size_t) { return std::vector{life}; })));
+  KLOCK_CHECK(plain(reader.send_for_marks("PEXPIRE", extended, deadline, interrupt,
+                                          [&](std::size_t) { return std::vector{life}; })));
   return {};
 }
 
-Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
+Result<bool> Store::clear_mark(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = once_key(lock.key, key);
   Client client(topology_, once, {}, RoleCheck{});
   KLOCK_TRY(answer, plain(client.command({"DEL", once}, deadline, Interrupt{})));
@@ -269,14 +268,14 @@ Status Store::pause(const LockName& lock, const ProcessInfo& who, Duration time,
   const std::int64_t ms = std::chrono::ceil<Milliseconds>(time).count();
   KLOCK_CHECK(
       plain(Client(topology_, key, {}, RoleCheck{})
-                .command({"SET", key, marker_json(who, false, {}, wall_ms() + ms), "PX", std::to_string(ms)},
+                .command({"SET", key, mark_json(who, false, {}, wall_ms() + ms), "PX", std::to_string(ms)},
                          deadline, {})));
   return {};
 }
 
 Status Store::write_report(const ReportName& name, const TextAt& text_at, Instant deadline,
                            Interrupt interrupt) {
-  const std::string key = once_key(name.batch.key, name.as_marker().key);
+  const std::string key = once_key(name.batch.key, name.as_mark().key);
   Client client(topology_, key, {}, RoleCheck{}, idle_);
   KLOCK_TRY(time, plain(client.command({"TIME"}, deadline, interrupt)));
   const std::string life = std::to_string(report_life(name.place)->count());
@@ -287,7 +286,7 @@ Status Store::write_report(const ReportName& name, const TextAt& text_at, Instan
 
 Result<bool> Store::replace_report(const ReportName& name, const std::string& before,
                                    const std::string& after, Instant deadline, Interrupt interrupt) {
-  const std::string key = once_key(name.batch.key, name.as_marker().key);
+  const std::string key = once_key(name.batch.key, name.as_mark().key);
   const std::string life = std::to_string(report_life(name.place)->count());
   const scripts::ReplaceReport arguments{.before = before, .after = after, .life = life};
   Client client(topology_, key, {}, RoleCheck{}, idle_);

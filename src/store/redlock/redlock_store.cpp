@@ -30,7 +30,7 @@ constexpr Capabilities k_capabilities{
     .no_shared = "each server would admit readers and writers in a different order",
     .no_slots = "independent servers cannot count slots together",
     .no_queue = "there is no queue that could be counted",
-    .no_markers = "a mark must survive server restarts, which a Redlock does not guarantee",
+    .no_marks = "a mark must survive server restarts, which a Redlock does not guarantee",
     .no_replicas = "it does not go with a Redlock, whose servers are not replicas"};
 
 std::vector<std::unique_ptr<LockStore>> open_server_stores(const RedlockUrl& url, const std::string& prefix) {

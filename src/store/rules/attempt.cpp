@@ -51,9 +51,9 @@ class AttemptRule {
     }
     take_ticket(own);
     if (own != nullptr && own->occupies()) return busy({}, k_look);
-    if (auto marker = marker_of(record_); marker && !claim_.once->replaces) {
+    if (auto mark = mark_of(record_); mark && !claim_.once->replaces) {
       give_up(EventKind::skipped);
-      return Completed{*std::move(marker)};
+      return Completed{*std::move(mark)};
     }
     if (const Entry* hold = ancestors_hold()) return join(*hold);
     if (auto pause = pause_of(record_); pause && !claim_.changes_mode) {

@@ -135,9 +135,9 @@ void Draft::extend(const Entry& entry, Time until) {
   extended_ = &entry;
 }
 
-void Draft::set_marker(StoredMarker marker) {
+void Draft::set_mark(StoredMark mark) {
   edit_header();
-  change_.marker = std::move(marker);
+  change_.mark = std::move(mark);
 }
 
 Event& Draft::log(EventKind kind, const Entry& entry) {

@@ -52,7 +52,7 @@ class Draft {
   void erase(const Entry& entry);
   // Moves the expiry to `until`, but never back. As the only edit, this needs no version.
   void extend(const Entry& entry, Time until);
-  void set_marker(StoredMarker marker);
+  void set_mark(StoredMark mark);
 
   // Adds an event about `entry`. The caller may fill in more details before it adds the next event.
   Event& log(EventKind kind, const Entry& entry);

@@ -67,22 +67,22 @@ struct Header {
   Time freed{};                  // when a hold last ended, which starts the turn of the next waiter
 };
 
-struct StoredMarker {
+struct StoredMark {
   std::string key;
   ProcessInfo who;
   Time since{};
   Time expires{};
   bool is_fixed = false;  // see Once::is_fixed
-  std::string note = {};  // see Marker::note
+  std::string note = {};  // see Mark::note
 };
 
 // One snapshot of a lock.
 struct Record {
   std::uint64_t version = 0;  // 0: the header is not stored
   Header header;
-  std::vector<Entry> entries;          // in any order; also those that have expired
-  std::optional<StoredMarker> marker;  // only the marker that the reader has asked for
-  std::optional<StoredMarker> pause;
+  std::vector<Entry> entries;      // in any order; also those that have expired
+  std::optional<StoredMark> mark;  // only the mark that the reader has asked for
+  std::optional<StoredMark> pause;
 
   Time priority_until{};  // until then other clients leave the next change to one; see
                           // Backend::claim_priority()
@@ -107,7 +107,7 @@ struct Change {
   std::vector<Seen> replaced;
   std::vector<Entry> put;
   std::vector<std::string> erased;
-  std::optional<StoredMarker> marker;
+  std::optional<StoredMark> mark;
   // The fence of the hold that this change begins, or 0. Wherever the change has that fence, the store writes
   // its own time instead, if that is greater. Otherwise: (1) A reads; (2) B gets the lock; (3) the store
   // forgets B's hold; (4) A's write arrives, and the later holder has the lower fence.

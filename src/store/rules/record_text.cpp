@@ -108,16 +108,16 @@ Header parse_header(std::string_view text) {
           static_cast<std::uint64_t>(json.number("restorable")), time_of(json, "freed_us")};
 }
 
-std::string marker_text(const StoredMarker& marker) {
+std::string mark_text(const StoredMark& mark) {
   JsonWriter json;
-  json.add("since_us", marker.since.count());
-  add_process_info(json, marker.who);
-  if (marker.is_fixed) json.add_flag("fixed", true);
-  if (!marker.note.empty()) json.add("note", marker.note);
+  json.add("since_us", mark.since.count());
+  add_process_info(json, mark.who);
+  if (mark.is_fixed) json.add_flag("fixed", true);
+  if (!mark.note.empty()) json.add("note", mark.note);
   return json.ascii_text();
 }
 
-StoredMarker parse_marker(std::string_view text) {
+StoredMark parse_mark(std::string_view text) {
   const StoredJson json(text);
   return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed"), json.text("note")};
 }

@@ -20,8 +20,8 @@ Entry parse_entry(std::string_view text);
 std::string header_text(const Header& header);
 Header parse_header(std::string_view text);
 
-// The text lacks the marker's key and expiry.
-std::string marker_text(const StoredMarker& marker);
-StoredMarker parse_marker(std::string_view text);
+// The text lacks the mark's key and expiry.
+std::string mark_text(const StoredMark& mark);
+StoredMark parse_mark(std::string_view text);
 
 }  // namespace klock::rules

@@ -30,7 +30,7 @@ void leave_to_joined(Draft& draft, const Entry& hold) {
   left.expires = draft.now();
 }
 
-StoredMarker marker_for(const Claim& claim, const std::string& note, Time now) {
+StoredMark mark_for(const Claim& claim, const std::string& note, Time now) {
   return {claim.once->key, claim.who, now, now + as_time(claim.once->keep), claim.once->is_fixed, note};
 }
 
@@ -40,7 +40,7 @@ class ReleaseRule {
       : caller_(caller), claim_(caller.claim), end_(end), draft_(record) {}
 
   Decision<Release> decide(bool in_doubt) {
-    // A hold that the store has forgotten is restored first, so that it ends with its marker and cooldown.
+    // A hold that the store has forgotten is restored first, so that it ends with its mark and cooldown.
     const bool reclaims = claim_.reclaim && !in_doubt && end_.kind != EventKind::lost;
     const MissingHold missing = sweep_as_holder(draft_, caller_, reclaims);
     reply_.result.reclaimed = missing.restored;
@@ -61,14 +61,14 @@ class ReleaseRule {
     // may need longer than that.
     Change change = draft_.finish(state != State::waiting);
     const bool is_erased = state == State::held && draft_.find(caller_.id) == nullptr;
-    if (is_erased && !claim_.by_token && !change.wake.empty() && !change.marker) change.durable = false;
+    if (is_erased && !claim_.by_token && !change.wake.empty() && !change.mark) change.durable = false;
     return {std::move(reply_), std::move(change)};
   }
 
  private:
   void mark() {
-    if (!end_.write_marker || !claim_.once) return;
-    draft_.set_marker(marker_for(claim_, end_.note, draft_.now()));
+    if (!end_.write_mark || !claim_.once) return;
+    draft_.set_mark(mark_for(claim_, end_.note, draft_.now()));
   }
 
   EventKind kind_of_end(const Entry& hold) const {
@@ -183,11 +183,11 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
   return ReleaseRule(record, caller, end).decide(in_doubt);
 }
 
-// A marker that exists is written again, because only a write proves that it survives a failover.
-Change add_marker(const Record& record, const Claim& claim, const std::string& note) {
+// A mark that exists is written again, because only a write proves that it survives a failover.
+Change add_mark(const Record& record, const Claim& claim, const std::string& note) {
   Draft draft(record);
   draft.sweep();
-  draft.set_marker(marker_of(record) ? *record.marker : marker_for(claim, note, record.now));
+  draft.set_mark(mark_of(record) ? *record.mark : mark_for(claim, note, record.now));
   return draft.finish(true);
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The rules of a lock: queue, readers, slots, joined runs, minimal holds, markers and stop requests. Each
+// The rules of a lock: queue, readers, slots, joined runs, minimal holds, marks and stop requests. Each
 // function is pure. It takes a record and a request, and returns the reply and the change to write. The reply
 // counts only once the change is written; if the record has changed meanwhile, the caller reads it again and
 // repeats the call. Every request may be repeated after a lost reply.
@@ -47,7 +47,7 @@ struct Decision {
   Memory memory = {};  // replaces Caller::memory once the change is written
 };
 
-// See Acquisition::attempt(). The record must have the marker of Claim::once, if that marker is stored.
+// See Acquisition::attempt(). The record must have the mark of Claim::once, if that mark is stored.
 Decision<Result<Attempt>> attempt(const Record& record, const Caller& caller, bool enqueue);
 
 // See Hold::check(). The record may be reduced to the caller's entry and the hold that the caller has joined.
@@ -66,14 +66,14 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
 Decision<std::vector<Eviction>> evict(const Record& record, const EvictionRequest& request,
                                       std::span<const Holder> holders);
 
-// See MarkerStore::add_markers(). The record must have that marker, if it is stored.
-Change add_marker(const Record& record, const Claim& claim, const std::string& note);
+// See MarkStore::add_marks(). The record must have that mark, if it is stored.
+Change add_mark(const Record& record, const Claim& claim, const std::string& note);
 
 // Only removes what has expired, and logs it, as each of the functions above does first.
 Change sweep(const Record& record);
 
 LockState state_of(const Record& record, const LockName& lock);
-std::optional<Marker> marker_of(const Record& record);
+std::optional<Mark> mark_of(const Record& record);
 std::optional<Pause> pause_of(const Record& record);
 
 }  // namespace klock::rules

@@ -7,15 +7,15 @@
 namespace klock::rules {
 namespace {
 
-std::optional<Marker> unless_expired(const std::optional<StoredMarker>& stored, Time now) {
+std::optional<Mark> unless_expired(const std::optional<StoredMark>& stored, Time now) {
   if (!stored || stored->expires <= now) return std::nullopt;
-  return Marker{stored->key,
-                stored->who,
-                in_ms(stored->since).count(),
-                in_ms(stored->expires - now),
-                in_ms(stored->expires).count(),
-                stored->is_fixed,
-                stored->note};
+  return Mark{stored->key,
+              stored->who,
+              in_ms(stored->since).count(),
+              in_ms(stored->expires - now),
+              in_ms(stored->expires).count(),
+              stored->is_fixed,
+              stored->note};
 }
 
 }  // namespace
@@ -48,8 +48,8 @@ LockState state_of(const Record& record, const LockName& lock) {
   return state;
 }
 
-std::optional<Marker> marker_of(const Record& record) {
-  return unless_expired(record.marker, record.now);
+std::optional<Mark> mark_of(const Record& record) {
+  return unless_expired(record.mark, record.now);
 }
 
 std::optional<Pause> pause_of(const Record& record) {

@@ -47,7 +47,7 @@ MADE = {
         ("nobody", f"echo a | {GROUP.replace('run', 'each')} n false 2>/dev/null || look", "group/new/*.report", NOBODY, 0o664),
         ("nobody", "echo a | klock each n false 2>/dev/null || look", f"{STATE}/*.report", NOBODY, 0o600),
     ],
-    "markers.cpp marker_directory.cpp marker_file.cpp": [
+    "marks.cpp mark_directory.cpp mark_file.cpp": [
         ("nobody", f"{GROUP} --once k n true; look", "group/new/*.once", NOBODY, 0o644),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once/*", NOBODY, 0o600),
@@ -89,7 +89,7 @@ IN_THE_WAY = {
     "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
     "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true"),
                        ("here/events.log.items", "echo a | klock each --url local:/var/lib/work/here n true")],
-    "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
+    "marks.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
     "report_files.cpp": [("here/a~b.report", f"touch -hd 2001-01-01 here/*; echo a | {HERE.replace('run', 'each')} n false || true")],
     "newest_file.cpp": [("here/klock:n.last", f"! {HERE} --latest n true"), ("here/a.last", f"{HERE} --latest n true")],
     "fence_clock.cpp": [("here/.epoch-notes", f"{HERE} n true")],

@@ -98,7 +98,7 @@ def test_exactly_one_of_twenty_that_start_at_once_runs(store, child, tmp_path, r
     assert [(tmp_path / f"round{i}").read_text() for i in range(rounds)] == ["x\n"] * rounds
 
 
-def test_marker_expires(store, local_directory):
+def test_mark_expires(store, local_directory):
     run_once(store, "--once-ttl", f"{SLOW}s")
     assert run_once(store).out == ""
     wait_until(lambda: store.run("once", "show", "n", "today").status == 1, what="the mark has expired")

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The counts and the time to go of several calls of one batch, in virtual time, beside the truth.
+// The counts and the time to go of several invocations of one batch, in virtual time, beside the truth.
 #include "support/simulated_batch.hpp"
 
 #include <gtest/gtest.h>
@@ -16,10 +16,10 @@ using test::SimulatedBatch;
 std::size_t check_lag(BatchPlan plan, unsigned seed, Duration lag) {
   std::size_t checks = 0;
   plan.each_second = [&](const SimulatedBatch& batch) {
-    for (const SimulatedBatch::Call& call : batch.calls) {
-      if (call.has_ended || batch.now < Instant(lag)) continue;
-      EXPECT_LE(call.schedule->counts().done, batch.marks.size());
-      EXPECT_GE(call.schedule->counts().done, batch.done_by(batch.now - lag))
+    for (const SimulatedBatch::Invocation& invocation : batch.invocations) {
+      if (invocation.has_ended || batch.now < Instant(lag)) continue;
+      EXPECT_LE(invocation.schedule->counts().done, batch.marks.size());
+      EXPECT_GE(invocation.schedule->counts().done, batch.done_by(batch.now - lag))
           << "at " << boot_ms(batch.now) << " ms";
       ++checks;
     }
@@ -28,10 +28,10 @@ std::size_t check_lag(BatchPlan plan, unsigned seed, Duration lag) {
   return checks;
 }
 
-// The first item of the first call takes `time`.
+// The first item of the first invocation takes `time`.
 auto first_item_hangs(Duration time) {
-  return [time, has_hung = false](std::size_t call, std::size_t) mutable {
-    return call == 0 && !std::exchange(has_hung, true) ? std::optional(time) : std::nullopt;
+  return [time, has_hung = false](std::size_t invocation, std::size_t) mutable {
+    return invocation == 0 && !std::exchange(has_hung, true) ? std::optional(time) : std::nullopt;
   };
 }
 
@@ -42,14 +42,14 @@ TEST(BatchCounts, WithTheSameOrderTheCountsAreNeverTooHighAndAtMostFifteenSecond
   for (const BatchPlan& plan :
        {BatchPlan{2000, 4, {2}, {}, half}, BatchPlan{300, 20, {2}, {}, half, seconds(30)},
         BatchPlan{.items = 3000,
-        .calls = 4,
+        .invocations = 4,
         .limits = {2},
         .shortest = Milliseconds(10),
         .longest = half,
         .failing_percent = 10},
         BatchPlan{12'000, 4, {1}, {}, short_time, long_time, hang},
         BatchPlan{.items = 6000,
-        .calls = 2,
+        .invocations = 2,
         .shortest = short_time,
         .longest = long_time,
         .time_of = hang,
@@ -63,13 +63,13 @@ TEST(BatchCounts, WithTheSameOrderTheCountsAreNeverTooHighAndAtMostFifteenSecond
 TEST(BatchCounts, WithShuffledListsEachTenSecondsCoverAThousandFurtherItems) {
   const Milliseconds half(500);
   for (const BatchPlan& plan : {BatchPlan{.items = 1000,
-                               .calls = 4,
+                               .invocations = 4,
                                .limits = {2},
                                .shortest = half,
                                .is_shuffled = true,
                                .failing_percent = 5},
                                 BatchPlan{.items = 5000,
-                                .calls = 4,
+                                .invocations = 4,
                                 .limits = {2},
                                 .shortest = half,
                                 .longest = 4 * half,
@@ -81,7 +81,7 @@ TEST(BatchCounts, WithShuffledListsEachTenSecondsCoverAThousandFurtherItems) {
     }
 }
 
-TEST(BatchCounts, WithFourEqualCallsOnEvenItemsTheTimeToGoIsWithinAQuarterFromAThirdOn) {
+TEST(BatchCounts, WithFourEqualInvocationsOnEvenItemsTheTimeToGoIsWithinAQuarterFromAThirdOn) {
   for (const auto& [items, ms] : {std::pair{160U, 500}, {2000U, 500}, {200U, 3000}, {160U, 60'000}}) {
     SCOPED_TRACE(testing::Message() << items << " items of " << ms << " ms");
     const double whole_ms = items / 8.0 * ms;
@@ -91,8 +91,8 @@ TEST(BatchCounts, WithFourEqualCallsOnEvenItemsTheTimeToGoIsWithinAQuarterFromAT
       const auto now_ms = boot_ms(batch.now);
       const double truth = whole_ms - static_cast<double>(now_ms);
       if (truth > whole_ms * 2 / 3 || truth < std::max(whole_ms / 10, 3000.0)) return;
-      for (const SimulatedBatch::Call& call : batch.calls) {
-        const auto remaining = call.schedule->estimate().value_or(Estimate()).remaining_at(now_ms);
+      for (const SimulatedBatch::Invocation& invocation : batch.invocations) {
+        const auto remaining = invocation.schedule->estimate().value_or(Estimate()).remaining_at(now_ms);
         EXPECT_NEAR(static_cast<double>(remaining.value_or(Milliseconds()).count()), truth, truth / 4)
             << now_ms;
         ++checks;

@@ -87,7 +87,7 @@ class ScriptedEnding {
     const std::array names{"log", "flush", "release", "verify", "add"};
     note(step != EndingStep::release   ? names.at(static_cast<std::size_t>(step))
          : end.kind == EventKind::lost ? "release-lost"
-         : end.write_marker            ? "release+mark"
+         : end.write_mark              ? "release+mark"
                                        : "release");
     if (step == EndingStep::log_survivors) return ending_.on_survivors_logged(now_);
     if (step == EndingStep::flush)
@@ -100,7 +100,7 @@ class ScriptedEnding {
     if (step == EndingStep::add_mark) return ending_.on_mark_added();
     ReleaseResult released{.status = answer == "gone" ? Released::gone : Released::done,
                            .is_assumed = answer == "assumed"};
-    if (answer == "full") released.marker = failure(ErrorKind::no_room, answer);
+    if (answer == "full") released.mark = failure(ErrorKind::no_room, answer);
     ending_.on_released(released, now_);
   }
 

@@ -25,8 +25,8 @@ ItemIndex take_and_start(Schedule& schedule) {
   return schedule.start([](ItemIndex) { return true; }).front();
 }
 
-// A call that is alone. Each letter is an item that takes ten seconds. Capitals fail.
-struct ScheduledCall {
+// An invocation that is alone. Each letter is an item that takes ten seconds. Capitals fail.
+struct ScheduledInvocation {
   std::string_view letters;
   std::size_t parallel = 1;
   std::optional<Duration> patience = {};
@@ -49,11 +49,11 @@ struct ScheduledCall {
     for (const SimulatedBatch::Start& start : batch.starts)
       text += letters[start.item] + second(start.time) + ' ';
     return text + "end" + second(batch.end) + ": " +
-           progress_text(batch.calls.front().schedule->counts(), {});
+           progress_text(batch.invocations.front().schedule->counts(), {});
   }
 };
 
-// Another call runs the item a until that second, and leaves it in the state `then`.
+// Another invocation runs the item a until that second, and leaves it in the state `then`.
 auto a_runs_until(int second, StoredState then) {
   return [=](char item, Duration time) {
     return item != 'a'                           ? StoredState::pending
@@ -63,32 +63,33 @@ auto a_runs_until(int second, StoredState then) {
 }
 
 TEST(Schedule, ItemsStartInOrderWithinTheLimitAndAFailureIsNotRepeated) {
-  EXPECT_EQ((ScheduledCall{"aBcde", 2}.story()),
+  EXPECT_EQ((ScheduledInvocation{"aBcde", 2}.story()),
             "a0 B0 c10 d10 e20 end30: 4 done, 0 running, 1 failed, 0 left");
-  EXPECT_EQ(ScheduledCall{""}.story(), "end0: 0 done, 0 running, 0 failed, 0 left");
+  EXPECT_EQ(ScheduledInvocation{""}.story(), "end0: 0 done, 0 running, 0 failed, 0 left");
 }
 
 TEST(Schedule, ABusyItemIsAwaitedAndDoneOnlyIfItHasNoMark) {
-  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(60, StoredState::done)}.story()),
+  EXPECT_EQ((ScheduledInvocation{"ab", 1, {}, a_runs_until(60, StoredState::done)}.story()),
             "b0 end60: 2 done, 0 running, 0 failed, 0 left");
-  EXPECT_EQ((ScheduledCall{"ab", 2, {}, a_runs_until(5, StoredState::pending)}.story()),
+  EXPECT_EQ((ScheduledInvocation{"ab", 2, {}, a_runs_until(5, StoredState::pending)}.story()),
             "b0 a5 end15: 2 done, 0 running, 0 failed, 0 left");
 }
 
 TEST(Schedule, TheLimitOfTheWaitCountsFromTheEndOfTheOwnItems) {
-  EXPECT_EQ((ScheduledCall{"abc", 1, std::chrono::seconds(5), a_runs_until(60, StoredState::done)}.story()),
-            "b0 c10 end25: 2 done, 0 running, 0 failed, 1 left");
+  EXPECT_EQ(
+      (ScheduledInvocation{"abc", 1, std::chrono::seconds(5), a_runs_until(60, StoredState::done)}.story()),
+      "b0 c10 end25: 2 done, 0 running, 0 failed, 1 left");
 }
 
 TEST(Schedule, WithoutPatienceABusyItemIsTriedOnceMoreAfterTheOwnItems) {
-  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(5, StoredState::pending)}.story()),
+  EXPECT_EQ((ScheduledInvocation{"ab", 2, Duration(), a_runs_until(5, StoredState::pending)}.story()),
             "b0 a10 end20: 2 done, 0 running, 0 failed, 0 left");
-  EXPECT_EQ((ScheduledCall{"ab", 2, Duration(), a_runs_until(11, StoredState::pending)}.story()),
+  EXPECT_EQ((ScheduledInvocation{"ab", 2, Duration(), a_runs_until(11, StoredState::pending)}.story()),
             "b0 end10: 1 done, 0 running, 0 failed, 1 left");
 }
 
 TEST(Schedule, APausedItemIsLeftWithoutAWait) {
-  EXPECT_EQ((ScheduledCall{"ab", 1, {}, a_runs_until(0, StoredState::paused)}.story()),
+  EXPECT_EQ((ScheduledInvocation{"ab", 1, {}, a_runs_until(0, StoredState::paused)}.story()),
             "b0 end10: 1 done, 0 running, 0 failed, 1 left");
 }
 
@@ -115,11 +116,11 @@ std::string takes_after_lost_race(std::optional<Crowd> crowd) {
   return takes;
 }
 
-TEST(Schedule, AfterALostRaceEachOfThreeCallsPrefersEveryThirdItem) {
+TEST(Schedule, AfterALostRaceEachOfThreeInvocationsPrefersEveryThirdItem) {
   EXPECT_EQ(takes_after_lost_race(Crowd{3, 2}), "acfi");
 }
 
-TEST(Schedule, ACallThatIsAloneOrMayNotCountKeepsTheOrderAfterALostRace) {
+TEST(Schedule, AnInvocationThatIsAloneOrMayNotCountKeepsTheOrderAfterALostRace) {
   EXPECT_EQ(takes_after_lost_race(Crowd()), "abcd");
   EXPECT_EQ(takes_after_lost_race(std::nullopt), "abcd");
 }
@@ -136,7 +137,7 @@ TEST(Schedule, TheEndOfTheLastOwnItemEndsALongPauseBetweenTwoPasses) {
   EXPECT_EQ(schedule.next_step({}).kind, Schedule::Step::Kind::next_pass);
 }
 
-TEST(Schedule, ACallThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
+TEST(Schedule, AnInvocationThatHaltsBeforeItsLastMarkHasNotReadTheMarks) {
   Schedule schedule(k_items_per_request + 1, {});
   schedule.on_marks(std::vector<bool>(k_items_per_request), {});
   schedule.halt();
@@ -174,7 +175,7 @@ TEST(Schedule, TheRulesOfABatchHoldWithLostRepliesOutagesFailuresAndDrains) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     const BatchPlan plan = seeded_plan(seed);
     const SimulatedBatch batch(plan, seed);
-    const bool keeps_order = plan.calls == 1 && !plan.is_shuffled && plan.unstarted_percent == 0;
+    const bool keeps_order = plan.invocations == 1 && !plan.is_shuffled && plan.unstarted_percent == 0;
     EXPECT_TRUE(!keeps_order || std::ranges::is_sorted(batch.starts, {}, &SimulatedBatch::Start::item));
   }
 }
@@ -198,10 +199,10 @@ TEST(Schedule, ASlowFlushDelaysOnlyTheEnd) {
   EXPECT_LT(batch.starts.back().time, Instant(std::chrono::seconds(61)));
 }
 
-TEST(Schedule, ACallWhoseItemsTakeLongerThanASecondTakesNoneAhead) {
+TEST(Schedule, AnInvocationWhoseItemsTakeLongerThanASecondTakesNoneAhead) {
   const SimulatedBatch batch({50, 1, {3}, Milliseconds(100), Milliseconds(1001), std::chrono::seconds(5)}, 1);
   EXPECT_EQ(batch.given_back, 0U);
-  EXPECT_LE(batch.calls.front().most_held, 2U * 3)
+  EXPECT_LE(batch.invocations.front().most_held, 2U * 3)
       << "each slot has one item, and one that waits for its mark";
 }
 
@@ -229,7 +230,7 @@ TEST(Schedule, AnItemThatHasFailedHereAndHasAMarkNowIsDoneButStillCountsAsAnAtte
   EXPECT_TRUE(schedule.has_most_failures());
 }
 
-TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
+TEST(Schedule, AHaltedInvocationRecountsWhileItsItemRunsAndAnAbortedInvocationDoesNot) {
   Schedule schedule(2, {});
   schedule.on_marks({false, false}, {});
   schedule.on_states(std::vector(2, StoredState::pending), Crowd{1}, {});
@@ -242,7 +243,7 @@ TEST(Schedule, AHaltedCallRecountsWhileItsItemRunsAndAnAbortedCallDoesNot) {
   EXPECT_EQ(schedule.next_step(later).until, k_never);
 }
 
-TEST(Schedule, ACallThatPollsAllItsOpenItemsNeedsNoRecountUnlessAnItemIsPaused) {
+TEST(Schedule, AnInvocationThatPollsAllItsOpenItemsNeedsNoRecountUnlessAnItemIsPaused) {
   for (const StoredState second : {StoredState::done, StoredState::paused}) {
     Schedule schedule(2, {});
     schedule.on_marks({false, false}, {});

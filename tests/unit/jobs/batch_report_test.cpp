@@ -20,7 +20,7 @@ BatchReport report_with(std::size_t items, std::size_t done, std::string_view fa
   BatchReport report{.id = "0123456789ab",
                      .user = "ann",
                      .host = "db1",
-                     .round = "done",
+                     .key = "done",
                      .start_ms = 1000,
                      .time_ms = time_ms,
                      .items = items,
@@ -69,16 +69,16 @@ TEST(BatchReport, TheOutputOfAFailureIsStoredWithAnyBytes) {
 }
 
 TEST(BatchReport, TheLongestTextsAreCutButLocksAndKeysStayWhole) {
-  std::string round;
-  for (int i = 0; i < 300; ++i) round += "\xc3\xa4";
+  std::string key;
+  for (int i = 0; i < 300; ++i) key += "\xc3\xa4";
   BatchReport report = report_with(1000, 0, std::string(k_most_failures, 'a'));
-  report.round = round;
+  report.key = key;
   report.user = report.host = std::string(5000, '\x01');
   for (ItemFailure& failure : report.failures)
     failure = {std::string(4096, '\xff'),
                std::string(300, '"'),
                "n:" + std::string(198, 'l'),
-               round,
+               key,
                report.host,
                std::int64_t{1} << 46,
                std::string(k_longest_output, '\xfe')};
@@ -103,7 +103,7 @@ TEST(BatchReport, AGarbledReportIsNoneOrAddsUp) {
   const std::string text = report_text(report_with(9, 4, "ab"), batch_n(), 0);
   std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp): the cases must repeat.
   int readable = 0;
-  for (int round = 0; round < 5000; ++round) {
+  for (int key = 0; key < 5000; ++key) {
     std::string garbled = text;
     garbled[random() % text.size()] = "09-\"\n{e\xff"[random() % 8];
     const auto report = parse_report(garbled, batch_n());
@@ -145,12 +145,12 @@ std::string counts_in_words(const BatchReports& reports) {
 TEST(BatchStatus, TheHighestCountStandsForAListAndTheListWithMostWorkAheadForTheBatch) {
   EXPECT_EQ(counts_in_words({{report_with(100, 10), report_with(100, 90)}}), "90/100");
   EXPECT_EQ(counts_in_words({{report_with(100, 10), report_with(100, 90), report_with(20, 5)}}), "5/20");
-  BatchReport other_round = report_with(100, 10);
-  other_round.round = "tuesday";
-  EXPECT_EQ(counts_in_words({{report_with(100, 90), other_round}}), "10/100");
+  BatchReport other_key = report_with(100, 10);
+  other_key.key = "tuesday";
+  EXPECT_EQ(counts_in_words({{report_with(100, 90), other_key}}), "10/100");
 }
 
-TEST(BatchStatus, TheNewestLastReportGivesTheCountsOnlyIfNoCallIsUnderWay) {
+TEST(BatchStatus, TheNewestLastReportGivesTheCountsOnlyIfNoInvocationIsUnderWay) {
   const std::vector last{report_with(9, 1, "a", 5000), report_with(9, 2, "", 6000)};
   EXPECT_EQ(counts_in_words({.last = last}), "2/9");
   EXPECT_EQ(counts_in_words({.last = last, .is_under_way = true}), "none");
@@ -214,7 +214,7 @@ BatchReport kept_after(const std::optional<BatchReport>& kept, const BatchReport
 
 TEST(BatchStatus, KeptFailuresOfSeveralHostsAndKeysOutlastASuccessUntilTheyHaveMarks) {
   BatchReport tuesday = report_with(2, 0, "bc", 6000);
-  tuesday.round = tuesday.failures[0].key = tuesday.failures[1].key = "tuesday";
+  tuesday.key = tuesday.failures[0].key = tuesday.failures[1].key = "tuesday";
   tuesday.host = tuesday.failures[0].host = tuesday.failures[1].host = "db2";
   const BatchReport monday = report_with(9, 7, "ab");
   const BatchReport kept = kept_after(kept_after(kept_after({}, monday), tuesday), report_with(0, 0));
@@ -256,16 +256,16 @@ TEST(BatchStatus, OnlyTheFailedRunsOwnWholeReportShowsThatItsItemsAreDone) {
   EXPECT_FALSE(is_mended(report, job_failed_in(report)));
 }
 
-TEST(BatchStatus, ACallThatHasOnlyLeftItemsIsShownUnlessALaterRunHasAResult) {
+TEST(BatchStatus, AnInvocationThatHasOnlyLeftItemsIsShownUnlessALaterRunHasAResult) {
   BatchReport report = report_with(40, 1);
   report.only_left = true;
-  EXPECT_EQ(combined({.last = {report}}).value().left_call.value().result, "39 left");
+  EXPECT_EQ(combined({.last = {report}}).value().left_invocation.value().result, "39 left");
   JobStatus job = job_failed_in(BatchReport{});
   job.runs.front().start_ms = report.time_ms + 1;
-  EXPECT_FALSE(combined({.last = {report}}, job).value().left_call);
+  EXPECT_FALSE(combined({.last = {report}}, job).value().left_invocation);
 }
 
-TEST(BatchStatus, ACallWithALastReportIsNoLongerUnderWayThoughItHoldsTheName) {
+TEST(BatchStatus, AnInvocationWithALastReportIsNoLongerUnderWayThoughItHoldsTheName) {
   Holder holder;
   holder.id = "0123456789ab";
   holder.shares = true;

@@ -193,7 +193,7 @@ TEST_F(WatchFrames, TheDetailsOfABatchGiveWayToTheNamesAndAgesOfItsItems) {
   add("load").mode = Mode::shared;
   add("load:in/a.csv");
   picture.batches["klock:load"] = {
-      .counts = BatchCounts{2000, 1204, 250s}, .failed = 2, .done_by_call = {{"0123456789ab", 1}}};
+      .counts = BatchCounts{2000, 1204, 250s}, .failed = 2, .done_by_invocation = {{"0123456789ab", 1}}};
   EXPECT_NE(watch_text(picture, {}, 200).find("1204/2000  2       4m10s   [######....]"), std::string::npos);
   const std::string narrow = watch_text(picture, {}, 80);
   for (const char* shown : {"1204/2000", "load:in/a.csv", "HELD FOR"})

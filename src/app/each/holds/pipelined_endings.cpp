@@ -74,7 +74,7 @@ std::vector<std::pair<HoldId, HoldOutcome>> PipelinedEndings::take_finished() {
   entries_.remove_if(
       [](const Entry& entry) { return entry.hold.ending.stage() == HoldEnding::Step::finish; });
   const auto has_marked = [](const auto& one) { return one.second.mark == HoldOutcome::Mark::with_release; };
-  if (std::ranges::any_of(finished, has_marked)) store_.facets().markers->flush_markers();
+  if (std::ranges::any_of(finished, has_marked)) store_.facets().marks->flush_marks();
   return finished;
 }
 

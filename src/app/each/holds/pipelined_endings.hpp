@@ -2,9 +2,9 @@
 // Drives the endings of the holds of many items, so that each kind of step takes one request for all.
 #pragma once
 
+#include "app/each/holds/hold_request.hpp"
 #include "app/holds/ending_steps.hpp"
 #include "app/holds/held_locks.hpp"
-#include "lease/hold_request.hpp"
 
 #include <list>
 

@@ -321,7 +321,7 @@ void PipelinedHolds::on_checked(Round& round, HoldId id, Hold::Extend extend, Re
 }
 
 void PipelinedHolds::add_take(Round& round) {
-  const Status can_mark = can_mark_ ? Status() : context_.store->facets().markers->prepare_markers();
+  const Status can_mark = can_mark_ ? Status() : context_.store->facets().marks->prepare_marks();
   can_mark_ = can_mark.has_value();
   if (!can_mark) take_->error = can_mark.error();
   if (!can_mark || take_->claims.empty()) return answer_take();

@@ -140,7 +140,7 @@ class PipelinedHolds {
   Instant due_{}, next_check_{}, next_renewal_ = k_never, not_before_{};
   std::optional<Duration> hurry_;
   std::size_t shown_ = 0;    // the guard has the descriptors of so many holds
-  bool can_mark_ = false;    // see MarkerStore::prepare_markers()
+  bool can_mark_ = false;    // see MarkStore::prepare_marks()
   bool has_failed_ = false;  // the last round
   bool is_stopped_ = false;
 

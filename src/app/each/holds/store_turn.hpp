@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Lets the threads of a call of `klock each` take turns at its store, and so at its one connection.
+// Lets the threads of an invocation of `klock each` take turns at its store, and so at its one connection.
 #pragma once
 
 #include "app/context.hpp"

@@ -21,7 +21,7 @@ struct FileState {
   std::string version() const;
 };
 
-// The Marker::note of an item, from its file before and after the command: the version before, a space, and
+// The Mark::note of an item, from its file before and after the command: the version before, a space, and
 // then the size, or "gone", or nothing if neither is known. "" if the item was no regular file. This is a
 // stored format. These three functions are pure.
 std::string note_of_file(const FileState& before, const FileState& after);

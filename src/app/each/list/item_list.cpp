@@ -44,28 +44,28 @@ std::string_view item_of_line(std::string_view line) {
 class SeenItems {
  public:
   SeenItems(const ItemTexts& items, std::size_t most, bool null)
-      : items_(items), null_(null), slots_(most + most / 2 + 1) {}
+      : items_(items), null_(null), buckets_(most + most / 2 + 1) {}
 
   // The item that has the identity of `item`. If there is none, the caller must append `item` to the list.
   std::optional<std::string_view> find(std::string_view item) {
     const std::string identity = identity_of(item, null_);
     const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(identity));
-    std::size_t at = hash % slots_.size();
-    for (; slots_[at].place != 0; at = (at + 1) % slots_.size())
-      if (slots_[at].hash == hash && identity_of(items_[slots_[at].place - 1], null_) == identity)
-        return items_[slots_[at].place - 1];
-    slots_[at] = {hash, static_cast<std::uint32_t>(items_.size() + 1)};
+    std::size_t at = hash % buckets_.size();
+    for (; buckets_[at].place != 0; at = (at + 1) % buckets_.size())
+      if (buckets_[at].hash == hash && identity_of(items_[buckets_[at].place - 1], null_) == identity)
+        return items_[buckets_[at].place - 1];
+    buckets_[at] = {hash, static_cast<std::uint32_t>(items_.size() + 1)};
     return std::nullopt;
   }
 
  private:
-  struct Slot {
+  struct Bucket {
     std::uint32_t hash = 0, place = 0;  // `place` counts from 1
   };
 
   const ItemTexts& items_;
   const bool null_;
-  std::vector<Slot> slots_;
+  std::vector<Bucket> buckets_;
 };
 
 Unexpected<Error> lack_of_memory() {

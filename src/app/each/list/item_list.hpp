@@ -34,7 +34,7 @@ Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_sl
 // The distinct, non-empty items of `text` in their order, as views into it. Of items with the same
 // bare_item(), the first stays. With `null` an item ends with NUL. Otherwise it is a line, less a byte order
 // mark before it and carriage returns after it; a line of only spaces and tabs is empty. Errors: bad_input,
-// also if other items share an identity_of(), or if the memory has no room for a call that needs
+// also if other items share an identity_of(), or if the memory has no room for an invocation that needs
 // `more_per_item` further bytes.
 Result<ItemTexts> split_list(std::string_view text, bool null, std::size_t more_per_item = 0);
 

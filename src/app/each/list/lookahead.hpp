@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// For how many further commands a call of `klock each` takes locks ahead, so that no slot waits for the
-// store.
+// For how many further commands an invocation of `klock each` takes locks ahead, so that no worker waits for
+// the store.
 #pragma once
 
 #include "util/clock.hpp"
@@ -10,26 +10,26 @@
 
 namespace klock {
 
-// An item that has waited so long for a slot is given back.
-inline constexpr Duration k_longest_wait_for_slot = std::chrono::seconds(1);
+// An item that has waited so long for a worker is given back.
+inline constexpr Duration k_longest_wait_for_worker = std::chrono::seconds(1);
 
-// Pure. The commands that begin during two requests are enough: the call asks again when half of them are
-// left.
+// Pure. The commands that begin during two requests are enough: the invocation asks again when half of them
+// are left.
 class Lookahead {
  public:
-  explicit Lookahead(std::size_t slots) : slots_(slots) {}
+  explicit Lookahead(std::size_t workers) : workers_(workers) {}
 
   std::size_t commands() const { return std::min(allowed_, needed()); }
 
   void on_command_end(Duration took) {
-    is_slow_ = took > k_longest_wait_for_slot;
-    command_time_ = average(command_time_, std::clamp(took, Duration(1), k_longest_wait_for_slot));
+    is_slow_ = took > k_longest_wait_for_worker;
+    command_time_ = average(command_time_, std::clamp(took, Duration(1), k_longest_wait_for_worker));
   }
-  // `took` is the time from the wish for locks to the answer. The call has wanted the locks for `held`
+  // `took` is the time from the wish for locks to the answer. The invocation has wanted the locks for `held`
   // commands, which may at most double, and fall after a lost race.
   void on_taken(Duration took, std::size_t held, bool has_all) {
     request_time_ = average(request_time_, took);
-    allowed_ = std::max(has_all ? 2 * held : held * 3 / 4, slots_) - slots_;
+    allowed_ = std::max(has_all ? 2 * held : held * 3 / 4, workers_) - workers_;
   }
   void fall_back() { allowed_ = 0; }
 
@@ -41,17 +41,17 @@ class Lookahead {
     return before ? (3 * *before + last) / 4 : last;
   }
 
-  // Rounds up, unless a slot would wait for only a fortieth of its time.
+  // Rounds up, unless a worker would wait for only a fortieth of its time.
   std::size_t needed() const {
     if (is_slow_ || !command_time_ || !request_time_) return 0;
     const Duration stock =
-        std::min(2 * std::max(*request_time_, k_least_request_time), k_longest_wait_for_slot * 3 / 4);
+        std::min(2 * std::max(*request_time_, k_least_request_time), k_longest_wait_for_worker * 3 / 4);
     const Duration rounding =
         *request_time_ * 40 > *command_time_ ? *command_time_ - Duration(1) : Duration();
-    return static_cast<std::size_t>((stock * static_cast<int>(slots_) + rounding) / *command_time_);
+    return static_cast<std::size_t>((stock * static_cast<int>(workers_) + rounding) / *command_time_);
   }
 
-  const std::size_t slots_;
+  const std::size_t workers_;
   std::optional<Duration> command_time_, request_time_;
   std::size_t allowed_ = 0;
   bool is_slow_ = false;

@@ -50,7 +50,8 @@ bool Schedule::awaits_marks(Instant now) const {
   return !succeeded_.empty() && (keeps_order_of_marks() || now >= succeeded_.front().overdue_at);
 }
 
-// With locks ahead, the call asks for more only when half of them are used, so that each request is for many.
+// With locks ahead, the invocation asks for more only when half of them are used, so that each request is for
+// many.
 std::size_t Schedule::wanted_locks() const {
   const std::size_t needed = (limits_.parallel - commands_) * limits_.max_args;
   const std::size_t ahead = ahead_.commands() * limits_.max_args;
@@ -62,7 +63,7 @@ std::size_t Schedule::wanted_locks() const {
 
 Schedule::Step Schedule::next_step_of_work(Instant now) const {
   using enum Step::Kind;
-  const Instant stale_at = ready_.empty() ? k_never : ready_.front().since + k_longest_wait_for_slot;
+  const Instant stale_at = ready_.empty() ? k_never : ready_.front().since + k_longest_wait_for_worker;
   // The items of a take that is under way must not overtake those that we give back.
   if (!ready_.empty() && (is_halted_ || now >= stale_at))
     return {request_ == Request::take ? wait : give_back};
@@ -100,7 +101,7 @@ ItemCounts Schedule::counts() const {
   return {done, running(), failed, size_ - done - running() - failed, done_here_, failed_here_};
 }
 
-// This call will not wait for the marks of its failed items.
+// This invocation will not wait for the marks of its failed items.
 std::optional<Estimate> Schedule::estimate() const {
   const ItemCounts items = counts();
   return is_halted_ ? std::nullopt : pace_.estimate(items.done + items.running + items.left);
@@ -162,7 +163,8 @@ void Schedule::on_states(const std::vector<StoredState>& states, std::optional<C
   takeable_until_ = now + k_inspection_life;
   // The pause counts from the answer, or a slow store would get no rest.
   if (!is_first_pass_) next_pass_ = now + pauses_.next();
-  // The window has room for what the other calls do until the next inspection, and for three takes of each.
+  // The window has room for what the other invocations do until the next inspection, and for three takes of
+  // each.
   const std::size_t all_locks = crowd_.size * (limits_.parallel + ahead_.commands()) * limits_.max_args;
   window_ = is_all_ours ? 0
                         : std::clamp(2 * (states.size() - pending.size()) + 3 * all_locks, k_least_window,
@@ -175,10 +177,10 @@ void Schedule::on_states(const std::vector<StoredState>& states, std::optional<C
   note_counts(has_covered_all, now);
 }
 
-// Returns places in `queue_`. A call that has used up its own items helps out. The calls share that work too.
-// If they take locks ahead, the helpers begin at the far end, where they meet no owner.
+// Returns places in `queue_`. An invocation that has used up its own items helps out. The invocations share
+// that work too. If they take locks ahead, the helpers begin at the far end, where they meet no owner.
 std::vector<std::size_t> Schedule::choose_in_crowd(std::size_t count, const Choose& choose) {
-  // A call that asked for more than its share of an inspection would keep racing with the others.
+  // An invocation that asked for more than its share of an inspection would keep racing with the others.
   count = std::min(count, std::max(limits_.parallel, k_items_per_request / (3 * crowd_.size)));
   std::vector<std::size_t> own, others;
   for (std::size_t place = 0; place < takeable_; ++place) {
@@ -306,8 +308,9 @@ void Schedule::put_off_recount(Instant time) {
   if (time + k_recount_interval > next_recount_) plan_recount(time, k_recount_interval);
 }
 
-// Calls that have begun together also end even items together, and a count from just before those ends would
-// give too low a rate. So in the second half of the pause, the end of an item of ours brings the recount on.
+// Invocations that have begun together also end even items together, and a count from just before those ends
+// would give too low a rate. So in the second half of the pause, the end of an item of ours brings the
+// recount on.
 void Schedule::plan_recount(Instant time, Duration pause) {
   earliest_recount_ = time + pause / 2;
   next_recount_ = time + pause;
@@ -343,7 +346,7 @@ void Schedule::end_turn(ItemIndex item, ItemEnd end, Instant now) {
   note_counts(!is_shared_ && is_done_here, is_done_here ? succeeded_.front().since : now);
 }
 
-// Between two recounts, a call that is not alone misses most of the others' marks.
+// Between two recounts, an invocation that is not alone misses most of the others' marks.
 void Schedule::note_counts(bool are_complete, Instant now) {
   pace_.note(tally_.count(ItemState::done), now);
   if (are_complete) pace_.confirm(crowd_.size * limits_.parallel * limits_.max_args);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Decides what a call of `klock each` does next. A Schedule reads no clock and no store: the dispatcher
-// performs each step, and reports the result.
+// Decides what an invocation of `klock each` does next. A Schedule reads no clock and no store: the
+// dispatcher performs each step, and reports the result.
 #pragma once
 
 #include "app/each/list/lookahead.hpp"
@@ -16,11 +16,11 @@
 namespace klock {
 
 struct ItemCounts {
-  std::size_t done = 0;     // by any call
-  std::size_t running = 0;  // in this call
-  std::size_t failed = 0;   // in this call, and not done since
+  std::size_t done = 0;     // by any invocation
+  std::size_t running = 0;  // in this invocation
+  std::size_t failed = 0;   // in this invocation, and not done since
   std::size_t left = 0;
-  std::size_t done_here = 0;    // the part of `done` that this call did
+  std::size_t done_here = 0;    // the part of `done` that this invocation did
   std::size_t failed_here = 0;  // includes the items that are done by now
 
   bool operator==(const ItemCounts&) const = default;
@@ -36,10 +36,10 @@ struct ScheduleLimits {
   bool flushes = true;  // the disks are flushed before a mark is written
 };
 
-// The calls that are at work, including this one.
+// The invocations that are at work, including this one.
 struct Crowd {
   std::size_t size = 1;
-  std::size_t rank = 0;  // of this call, in an order that all calls know
+  std::size_t rank = 0;  // of this invocation, in an order that all invocations know
 };
 
 // The marks of all items are read first. The items without a mark then go through passes. A pass inspects
@@ -47,9 +47,10 @@ struct Crowd {
 // An item whose lock we have is *ready*. After its command it counts as running until its mark is stored. One
 // request to the store is under way at a time, while commands start and end.
 //
-// A call that is alone needs to inspect no items, and keeps the list's order. So does any call until it loses
-// a race for an item. Calls that all tried the first pending item would be no faster than one call. So from
-// then on each of N calls prefers every Nth item, among the first that are pending.
+// An invocation that is alone needs to inspect no items, and keeps the list's order. So does any invocation
+// until it loses a race for an item. Invocations that all tried the first pending item would be no faster
+// than one invocation. So from then on each of N invocations prefers every Nth item, among the first that are
+// pending.
 //
 // Every five to ten seconds, a recount (tally.hpp) takes the place of a wait. It changes only the counts.
 class Schedule {
@@ -89,7 +90,7 @@ class Schedule {
   // The items at the positions `refused` are left.
   void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
   Items begin_inspection(Instant now);  // may be empty, as it also looks for a pause
-  // `crowd` is nullopt if this call may not see the others.
+  // `crowd` is nullopt if this invocation may not see the others.
   void on_states(const std::vector<StoredState>& states, std::optional<Crowd> crowd, Instant now);
   Items begin_take(const Choose& choose, Instant now);
   // Says why each item is not ready, or nullopt. An item that is `untried` needs on_returned().
@@ -117,7 +118,7 @@ class Schedule {
   void put_off_recount(Instant time);
   void put_off_requests(Instant until);
   void put_off_next_pass(Instant until) { next_pass_ = std::max(next_pass_, until); }
-  void inspect_all_items() { inspects_all_ = true; }               // even if the call is alone
+  void inspect_all_items() { inspects_all_ = true; }               // even if the invocation is alone
   void set_stalled(bool is_stalled) { is_stalled_ = is_stalled; }  // nothing starts meanwhile
   void limit_takes(std::size_t items) { most_in_take_ = std::min(items, k_items_per_request); }
   void end_with_this_pass() { is_last_pass_ = true; }
@@ -162,7 +163,7 @@ class Schedule {
   std::deque<ItemIndex> queue_;  // the rest of this pass
   Items passed_over_;
   Items asked_;                     // by the take that is under way
-  std::size_t held_with_take_ = 0;  // for so many commands the call has wanted locks
+  std::size_t held_with_take_ = 0;  // for so many commands the invocation has wanted locks
   std::size_t most_in_take_ = k_items_per_request;
   std::deque<TimedItem> ready_;
   std::deque<TimedItem> succeeded_;  // the oldest still has no mark
@@ -181,7 +182,7 @@ class Schedule {
   Instant earliest_recount_ = k_never, next_recount_ = k_never;
   Instant limit_ = k_never;
   Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
-  bool is_shared_ = false;  // other calls may be at work, so an inspection is soon out of date
+  bool is_shared_ = false;  // other invocations may be at work, so an inspection is soon out of date
   bool inspects_all_ = false;
   bool has_lost_race_ = false;
   bool has_refilled_ = false;  // a take has ended since the last start

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What a call of `klock each` knows of each item, and whose marks it reads next to learn of the other calls'
-// work. A Tally reads no clock and no store, and has no say in which items start.
+// What an invocation of `klock each` knows of each item, and whose marks it reads next to learn of the other
+// invocations' work. A Tally reads no clock and no store, and has no say in which items start.
 #pragma once
 
 #include "app/each/list/item_state.hpp"
@@ -16,9 +16,9 @@ inline constexpr std::size_t k_items_per_request = 1000;
 Items items_of_request(ItemIndex first, std::size_t size);
 
 // A *recount* reads the marks of items that are left or have failed, in two parts. The first part begins a
-// little before the *front*, the place where marks have last appeared, because calls with the same list work
-// there. The second part takes its turn through the whole list, for calls with other orders. Each part goes
-// on for as long as its requests find marks.
+// little before the *front*, the place where marks have last appeared, because invocations with the same list
+// work there. The second part takes its turn through the whole list, for invocations with other orders. Each
+// part goes on for as long as its requests find marks.
 class Tally {
  public:
   explicit Tally(std::size_t items);  // all begin as left
@@ -27,8 +27,8 @@ class Tally {
   void set(ItemIndex item, ItemState state);
   std::size_t count(ItemState state) const { return counts_.at(static_cast<std::size_t>(state)); }
 
-  // From `limit` on, neither part goes on after a find. Otherwise calls with shuffled lists, whose marks
-  // appear everywhere, would do nothing but read.
+  // From `limit` on, neither part goes on after a find. Otherwise invocations with shuffled lists, whose
+  // marks appear everywhere, would do nothing but read.
   void begin_recount(Instant limit);
   void begin_full_recount();  // reads every item that is left or has failed
   void end_recount() { asked_.clear(); }

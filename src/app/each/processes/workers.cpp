@@ -309,7 +309,7 @@ void Workers::on_ended(Worker& worker, Findings& found) {
   set_free(worker);
 }
 
-// For --changed: ends an item whose `file` is not the version that the call has found at its start.
+// For --changed: ends an item whose `file` is not the version that the invocation has found at its start.
 void Workers::end_for_file(HeldItem& item, const FileState& file, ItemEnd if_regular) {
   if (!file.is_missing() && !file.is_regular) return held_.fail({&item}, describe_unfit_file(file));
   held_.leave(item, file.is_regular ? if_regular : ItemEnd::missing);

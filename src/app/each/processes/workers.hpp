@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The commands of a call of `klock each`. Each of the -P workers runs one command after another, under a
-// guard that it keeps for as long as that guard can serve. Files are touched in other threads, as they may
+// The commands of an invocation of `klock each`. Each of the -P workers runs one command after another, under
+// a guard that it keeps for as long as that guard can serve. Files are touched in other threads, as they may
 // hang.
 #pragma once
 

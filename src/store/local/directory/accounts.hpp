@@ -7,7 +7,7 @@
 //     DIGEST.expected/JOB   a link for each job with --expect in there; its text is "PREFIX<tab>NAME"
 //     DIGEST.forgotten      a link of 0.7.0, which has no meaning
 //     klock/                the private state directory
-//     once/                 the account's pauses, as markers; all users may read root's, and obey them
+//     once/                 the account's pauses, as marks; all users may read root's, and obey them
 //   UID.moved-N/            an entry with marks that belonged to another user than UID, renamed by root
 //
 // DIGEST is fnv_pair_hex() of the path as its user finds it, and JOB that of the link's text. PREFIX and NAME

@@ -43,17 +43,16 @@ std::vector<std::string> sample_of_files(DIR* entries, bool (*is_ours)(std::stri
 }  // namespace
 
 void collect_some_garbage(const std::string& directory, bool (*is_ours)(std::string_view name),
-                          const std::function<bool(const std::string& name)>& collect_garbage,
-                          bool in_series) {
+                          const std::function<bool(const std::string& name)>& collect_garbage, bool is_item) {
   const Directory entries = open_directory(directory);
   struct stat info {};
   if (!entries || fstat(dirfd(entries.get()), &info) != 0) return;
-  const std::size_t most = in_series ? k_most_checked_in_series : k_most_checked_files;
+  const std::size_t most = is_item ? k_most_checked_for_items : k_most_checked_files;
   // Each call adds a file, so thorough calls must be frequent enough to keep up in a large directory too. At
   // this rate they remove as many files as are added once two files in five have expired.
   const off_t period = std::min(info.st_size / k_bytes_per_call + 1, static_cast<off_t>(2 * most / 5));
   const bool is_thorough = random_below(static_cast<std::uint64_t>(period)) == 0;
-  if (in_series && !is_thorough) return;
+  if (is_item && !is_thorough) return;
   int surplus = 0;  // of the needed files over the removed ones
   for (const std::string& name : sample_of_files(entries.get(), is_ours, most, is_thorough)) {
     surplus += collect_garbage(name) ? -1 : 1;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Where the local store keeps the data that must survive a reboot: log, statistics, records and markers.
+// Where the local store keeps the data that must survive a reboot: log, statistics, records and marks.
 #pragma once
 
 #include "util/result.hpp"

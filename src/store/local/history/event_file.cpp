@@ -29,7 +29,7 @@ constexpr off_t k_largest_log = off_t{2} << 20;
 // may.
 constexpr off_t k_most_read = 5 * k_largest_log;
 constexpr off_t k_sample = 2048;
-constexpr int k_append_rounds = 10;
+constexpr int k_append_passes = 10;
 constexpr std::size_t k_most_carried = 1000;
 constexpr Duration k_lock_time = std::chrono::seconds(1);
 
@@ -197,7 +197,7 @@ Result<std::string> EventFile::lines_from(std::string& position) const {
   Fd last;
   // Open the current file first. If it is renamed before we open `events.log.1`, both descriptors have the
   // same inode, and we try again.
-  for (int round = 0; round < k_append_rounds; ++round) {
+  for (int pass = 0; pass < k_append_passes; ++pass) {
     current = open_to_read(file_.path());
     if (!current && errno != ENOENT) return path_failure("cannot read the log", file_.path(), errno);
     last = open_to_read(file_.path() + ".1");

@@ -229,7 +229,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
   const Fd& file = opened.file;
   const NoFileLimitSignal quiet;
   // A slot that was free when it was found may be another group's once it is locked; we then search again.
-  for (int round = 0; round < k_searches; ++round) {
+  for (int pass = 0; pass < k_searches; ++pass) {
     const auto [number, comes_again, replaces] = find_slot(file, group, event);
     if (!lock_slot(file, number, event.result == RunResult::none ? k_tries : k_tries_for_result))
       return failure(ErrorKind::system, file_.path() + " is locked by another process");

@@ -4,7 +4,7 @@
 #include "jobs/job_record.hpp"
 #include "store/local/directory/access.hpp"
 #include "store/local/directory/file_system.hpp"
-#include "store/local/history/markers.hpp"
+#include "store/local/history/marks.hpp"
 #include "store/local/host/user_store.hpp"
 #include "util/files/same_inode.hpp"
 #include "util/text/digest.hpp"
@@ -21,10 +21,10 @@ namespace {
 
 constexpr std::size_t k_most_directories = 256;  // of one user
 
-// Root's pauses have the mode of markers in a shared directory, so that every user can read them.
-Markers pauses_of_account() {
+// Root's pauses have the mode of marks in a shared directory, so that every user can read them.
+Marks pauses_of_account() {
   const std::string account = account_directory(geteuid());
-  return Markers(geteuid() == 0 ? StateDirectory(account + "/once") : StateDirectory::of_one_user(account));
+  return Marks(geteuid() == 0 ? StateDirectory(account + "/once") : StateDirectory::of_one_user(account));
 }
 
 }  // namespace
@@ -45,7 +45,7 @@ void HostDirectories::announce() {
       realpath(state_.path.c_str(), resolved.data()) != nullptr && !is_temporary_directory(resolved.data())) {
     is_announced_ = symlink(resolved.data(), announcement_of(state_.path).c_str()) == 0 || errno == EEXIST;
     // A pause reaches the account first, and then the announced directories. So it cannot miss this one.
-    if (is_announced_) Markers(state_).copy_from(pauses_of_account());
+    if (is_announced_) Marks(state_).copy_from(pauses_of_account());
   }
   if (checked && is_announced_)
     utimensat(AT_FDCWD, announcement_of(state_.path).c_str(), times_ahead(*checked).data(),
@@ -200,20 +200,19 @@ std::vector<UserStore> HostDirectories::user_stores(const JobFilter& is_wanted, 
   return stores;
 }
 
-std::vector<OtherMarks> HostDirectories::other_marks(const std::vector<MarkerName>& markers,
-                                                     bool of_all_users) {
+std::vector<OtherMarks> HostDirectories::other_marks(const std::vector<MarkName>& names, bool of_all_users) {
   const auto directories = other_directories_of(of_all_users ? std::nullopt : std::optional(geteuid()));
   struct stat own {};
   if (!directories.empty()) stat(state_.path.c_str(), &own);
   const auto look = [&](const StateDirectory& directory) {
     // Our own directory may be announced under another path too.
-    return is_same_inode(own, directory.path) ? FoundMarkers() : find_markers(directory, markers);
+    return is_same_inode(own, directory.path) ? FoundMarks() : find_marks(directory, names);
   };
-  const auto results = noted(directories, read_each<FoundMarkers>(directories, look));
+  const auto results = noted(directories, read_each<FoundMarks>(directories, look));
   std::vector<OtherMarks> marks;
   for (std::size_t i = 0; i < results.size(); ++i)
     if (results[i] && !results[i]->empty())
-      marks.push_back({directories[i].uid, directories[i].path, by_position(*results[i], markers.size())});
+      marks.push_back({directories[i].uid, directories[i].path, by_position(*results[i], names.size())});
   return marks;
 }
 
@@ -230,7 +229,7 @@ Status HostDirectories::spread_pause(const LockName& lock, const ProcessInfo& wh
   }
   const std::vector<Announcement> others = other_directories_of(geteuid());
   noted(others, visit_each(others, [&](const StateDirectory& directory) -> Result<bool> {
-          KLOCK_CHECK(Markers(directory).put(lock.key, pause, who));
+          KLOCK_CHECK(Marks(directory).put(lock.key, pause, who));
           return true;
         }));
   return {};
@@ -241,7 +240,7 @@ Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
   KLOCK_TRY(was_paused, pauses_of_account().clear(lock.key, k_pause_key));
   const std::vector<Announcement> others = other_directories_of(geteuid());
   const auto clear = [&](const StateDirectory& directory) {
-    return Markers(directory).clear(lock.key, k_pause_key);
+    return Marks(directory).clear(lock.key, k_pause_key);
   };
   const auto results = noted(others, visit_each(others, clear));
   return was_paused || std::ranges::any_of(results, is_yes);

@@ -24,7 +24,7 @@ class HostDirectories final : public HostStore {
   Status check_earlier_number() const override { return has_view() ? check_earlier_accounts() : Status(); }
   bool has_view() const override;
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
-  std::vector<OtherMarks> other_marks(const std::vector<MarkerName>& markers, bool of_all_users) override;
+  std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;
   std::vector<MissingDirectory> take_missing() override;
 
   // Call it before writing to the state directory. Creates and announces that directory, and lets root

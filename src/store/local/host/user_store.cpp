@@ -3,7 +3,7 @@
 
 #include "jobs/batch_status.hpp"
 #include "store/local/history/job_file.hpp"
-#include "store/local/history/markers.hpp"
+#include "store/local/history/marks.hpp"
 #include "store/local/history/pauses.hpp"
 #include "store/local/history/report_files.hpp"
 
@@ -24,7 +24,7 @@ Pause completed_pause(Pause pause) {
 }
 
 // The locks are those of the host's own store. A read leaves out the directories that fail.
-class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, ReportStore {
+class UserDirectoriesStore final : public LockStore, MarkStore, JobStore, ReportStore {
  public:
   UserDirectoriesStore(HostDirectories& host, UserDirectories directories)
       : LockStore(host.locks().capabilities()), host_(host), directories_(std::move(directories)) {}
@@ -45,28 +45,28 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
   std::vector<Result<EvictionResult>> evict(const EvictionRequest&, std::span<const Holder>) override {
     return {not_offered()};
   }
-  Facets facets() override { return {.markers = this, .jobs = this, .reports = this}; }
+  Facets facets() override { return {.marks = this, .jobs = this, .reports = this}; }
 
-  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& markers, Instant, Interrupt) override {
-    BriefMarkers all(markers.size());
+  Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant, Interrupt) override {
+    BriefMarks all(marks.size());
     for (const auto& found :
-         read<FoundMarkers>([&](auto& directory) { return find_markers(directory, markers); })) {
-      BriefMarkers some = by_position(found, markers.size());
+         read<FoundMarks>([&](auto& directory) { return find_marks(directory, marks); })) {
+      BriefMarks some = by_position(found, marks.size());
       for (std::size_t i = 0; i < all.size(); ++i)
         if (some[i] && (!all[i] || all[i]->since_wall_ms < some[i]->since_wall_ms))
           all[i] = std::move(some[i]);
     }
     return all;
   }
-  Status add_markers(const std::vector<NewMarker>& markers, Instant, Interrupt) override {
+  Status add_marks(const std::vector<NewMark>& marks, Instant, Interrupt) override {
     return write([&](auto& directory) -> Status {
-      for (const auto& [claim, note] : markers)
-        KLOCK_CHECK(Markers(directory).put(claim.lock.key, *claim.once, claim.who, note));
+      for (const auto& [claim, note] : marks)
+        KLOCK_CHECK(Marks(directory).put(claim.lock.key, *claim.once, claim.who, note));
       return {};
     });
   }
-  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
-    return change([&](auto& directory) { return Markers(directory).clear(lock.key, key); });
+  Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant) override {
+    return change([&](auto& directory) { return Marks(directory).clear(lock.key, key); });
   }
 
   Result<StoredJobs> read_jobs(const std::string& name, Instant, Interrupt) override;
@@ -96,13 +96,13 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
     return write([&](auto& directory) { return ReportFiles(directory).remove_reports(names, k_never); });
   }
 
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
+  Result<std::optional<Mark>> mark(const LockName&, const std::string&, Instant) override {
     return not_offered();
   }
-  Status extend_markers(const std::vector<MarkerName>&, Duration, Instant, Interrupt) override {
+  Status extend_marks(const std::vector<MarkName>&, Duration, Instant, Interrupt) override {
     return not_offered();
   }
-  Status clear_markers(const std::vector<MarkerName>&, Instant) override { return not_offered(); }
+  Status clear_marks(const std::vector<MarkName>&, Instant) override { return not_offered(); }
   Status pause(const LockName&, const ProcessInfo&, Duration, Instant) override { return not_offered(); }
   Result<bool> resume(const LockName&, Instant) override { return not_offered(); }
   Status write_report(const ReportName&, const TextAt&, Instant, Interrupt) override { return not_offered(); }
@@ -154,10 +154,10 @@ class UserDirectoriesStore final : public LockStore, MarkerStore, JobStore, Repo
 Result<std::vector<LockState>> UserDirectoriesStore::inspect_each(const std::vector<LockName>& locks,
                                                                   Instant deadline, Interrupt interrupt) {
   const auto pauses = read<FoundAt<Pause>>([&](const StateDirectory& directory) {
-    const Markers markers(directory);
+    const Marks marks(directory);
     FoundAt<Pause> found;
     for (std::size_t i = 0; i < locks.size(); ++i)
-      if (auto pause = markers.pause_of(locks[i].key)) found.emplace_back(i, *std::move(pause));
+      if (auto pause = marks.pause_of(locks[i].key)) found.emplace_back(i, *std::move(pause));
     return found;
   });
   KLOCK_TRY(states, host_.locks().inspect_each(locks, deadline, interrupt));
@@ -216,9 +216,9 @@ Result<StoredJobs> read_bounded_jobs(const StateDirectory& directory, const std:
   return jobs;
 }
 
-Result<FoundMarkers> find_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers) {
-  KLOCK_TRY(all, Markers(directory).read(markers));
-  FoundMarkers found;
+Result<FoundMarks> find_marks(const StateDirectory& directory, const std::vector<MarkName>& marks) {
+  KLOCK_TRY(all, Marks(directory).read(marks));
+  FoundMarks found;
   for (std::size_t i = 0; i < all.size(); ++i)
     if (all[i]) found.emplace_back(i, *std::move(all[i]));
   return found;

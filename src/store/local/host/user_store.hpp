@@ -32,11 +32,11 @@ std::vector<std::optional<T>> by_position(const FoundAt<T>& found, std::size_t c
   return all;
 }
 
-// For a Visitor: like Markers::read().
-using FoundMarkers = FoundAt<BriefMarker>;
-Result<FoundMarkers> find_markers(const StateDirectory& directory, const std::vector<MarkerName>& markers);
+// For a Visitor: like Marks::read().
+using FoundMarks = FoundAt<BriefMark>;
+Result<FoundMarks> find_marks(const StateDirectory& directory, const std::vector<MarkName>& marks);
 
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(BriefMarker, since_wall_ms, note)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(BriefMark, since_wall_ms, note)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProcessInfo, user, host, pid, program, message, by_pattern)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Pause, who, since_wall_ms, until_wall_ms)
 

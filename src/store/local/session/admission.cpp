@@ -11,8 +11,8 @@ Admission::Admission(std::shared_ptr<const LocalClaim> local)
 
 Result<bool> Admission::is_completed() {
   if (!local_->claim.once || local_->claim.once->replaces) return false;
-  KLOCK_TRY(marker, local_->markers.find(local_->claim.lock.key, local_->claim.once->key));
-  completed_ = std::move(marker);
+  KLOCK_TRY(mark, local_->marks.find(local_->claim.lock.key, local_->claim.once->key));
+  completed_ = std::move(mark);
   return completed_.has_value();
 }
 

@@ -38,9 +38,9 @@ class Admission {
   // more than that hold has.
   Result<Step> join(LockFile& file);
 
-  // Checks for the marker of Claim::once. If there is one, completed() returns it afterwards.
+  // Checks for the mark of Claim::once. If there is one, completed() returns it afterwards.
   Result<bool> is_completed();
-  const std::optional<Marker>& completed() const { return completed_; }
+  const std::optional<Mark>& completed() const { return completed_; }
 
   HoldState& state() { return state_; }
 
@@ -61,7 +61,7 @@ class Admission {
   const std::shared_ptr<const LocalClaim> local_;
   const FenceClock fence_clock_;
   HoldState state_;
-  std::optional<Marker> completed_;
+  std::optional<Mark> completed_;
 };
 
 }  // namespace klock

@@ -143,14 +143,14 @@ Result<ReleaseResult> KernelHold::release(const HoldEnd& end, Instant deadline, 
   if (!state_.lease || end.kind == EventKind::lost)
     return TokenHold(local_).release(end, deadline, interrupt);
   const Claim& claim = local_->claim;
-  Status marker;
-  if (end.write_marker && claim.once) {
+  Status mark;
+  if (end.write_mark && claim.once) {
     KLOCK_TRY(renewal, check_files());
     if (std::holds_alternative<Renewed>(renewal))
-      marker = local_->markers.put(claim.lock.key, *claim.once, claim.who, end.note, claim.is_item);
+      mark = local_->marks.put(claim.lock.key, *claim.once, claim.who, end.note, claim.is_item);
   }
   ReleaseResult result = end_hold();
-  result.marker = std::move(marker);
+  result.mark = std::move(mark);
   return result;
 }
 

@@ -22,18 +22,18 @@ using std::chrono::milliseconds;
 
 // How often a waiter polls if it cannot get a thread or a descriptor to wait with.
 constexpr milliseconds k_poll{50};
-// While others are removing the file, a newcomer tries k_rounds times. Between the first k_yields tries it
+// While others are removing the file, a newcomer tries k_passes times. Between the first k_yields tries it
 // only yields the processor; before each later one it sleeps for k_pause.
 constexpr int k_yields = 8;
-constexpr int k_rounds = 40;
+constexpr int k_passes = 40;
 constexpr milliseconds k_pause{2};
 // How often to poll for a free slot or for the end of another user's hold. A release wakes us, but nothing
 // does if the holder and its guard were both killed.
 constexpr milliseconds k_room_poll{250};
 
-// Waits before the next round. Returns false if the wait was interrupted.
-bool pause_round(int round, Instant deadline, Interrupt interrupt) {
-  if (round < k_yields) {
+// Waits before the next pass. Returns false if the wait was interrupted.
+bool pause_before(int pass, Instant deadline, Interrupt interrupt) {
+  if (pass < k_yields) {
     sched_yield();
     return true;
   }
@@ -42,9 +42,8 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
 }
 
 // An abandoned watch may still get the byte that it waits for. If this process forks a keeper for another
-// lock
-// (--one-of) and exits just then, the keeper's copy of the descriptor would keep that byte locked. So a pipe
-// takes the descriptor's place, and the file stays open only until the watch's system call returns.
+// lock (--one-of) and exits just then, the keeper's copy of the descriptor would keep that byte locked. So a
+// pipe takes the descriptor's place, and the file stays open only until the watch's system call returns.
 void close_under_watch(LockFile& file) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return;
@@ -70,8 +69,7 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
-  if (!local_->claim.changes_mode)
-    pause_ = binding_pause(local_->markers, local_->claim.lock, local_->prefix);
+  if (!local_->claim.changes_mode) pause_ = binding_pause(local_->marks, local_->claim.lock, local_->prefix);
   if (pause_ && place_.ticket) return Busy{.pause = pause_};
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
   if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);
@@ -98,8 +96,8 @@ void LocalAcquisition::detach() {
 // For a claim that has no ticket yet: takes the lock if possible, and otherwise, with `enqueue`, a place in
 // the queue.
 Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrupt interrupt) {
-  for (int round = 0; round < k_rounds; ++round) {
-    if (round > 0 && !pause_round(round, deadline, interrupt)) return Interrupted{};
+  for (int pass = 0; pass < k_passes; ++pass) {
+    if (pass > 0 && !pause_before(pass, deadline, interrupt)) return Interrupted{};
     KLOCK_TRY(attempt, enter_once(enqueue, deadline, interrupt));
     if (attempt) return *std::move(attempt);
   }

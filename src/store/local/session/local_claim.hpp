@@ -6,7 +6,7 @@
 #include "store/local/cross_user/cross_user_lock.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
-#include "store/local/history/markers.hpp"
+#include "store/local/history/marks.hpp"
 #include "store/local/lockfile/records.hpp"
 
 #include <memory>
@@ -18,16 +18,16 @@ namespace klock {
 
 // A LocalClaim never changes, and none of its functions blocks.
 struct LocalClaim {
-  LocalClaim(std::shared_ptr<const LockDirectory> in, Markers its_markers, EventFile its_events,
+  LocalClaim(std::shared_ptr<const LockDirectory> in, Marks its_marks, EventFile its_events,
              std::string key_prefix, Claim wanted)
       : directory(std::move(in)),
-        markers(std::move(its_markers)),
+        marks(std::move(its_marks)),
         events(std::move(its_events)),
         prefix(std::move(key_prefix)),
         claim(std::move(wanted)) {}
 
   const std::shared_ptr<const LockDirectory> directory;
-  const Markers markers;
+  const Marks marks;
   const EventFile events;
   const std::string prefix;
   const Claim claim;

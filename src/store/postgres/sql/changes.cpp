@@ -69,8 +69,8 @@ class ChangesStatement {
     for (const std::string& id : change.erased) erased_.add(lock, id);
     for (const rules::Entry& entry : change.put)
       entries_.add(lock, entry.id, read.version, entry.expires, change.new_fence, rules::entry_text(entry));
-    if (const auto& marker = change.marker)
-      markers_.add(lock, stored_key(marker->key), marker->expires, rules::marker_text(*marker));
+    if (const auto& mark = change.mark)
+      marks_.add(lock, stored_key(mark->key), mark->expires, rules::mark_text(*mark));
     for (const Event& event : change.events)
       if (event.scope != Event::Scope::statistics) {
         events_.push_back(event);
@@ -91,9 +91,9 @@ class ChangesStatement {
       sql += ", put AS (INSERT INTO klock.entries SELECT lock, id, " + values_(stored_key(prefix)) + ", " +
              next_version("version") + ", expires::bigint, " + with_fence("data", "fence") + " FROM" +
              entries_.table(values_) + k_if_won + k_replace_entry + ")";
-    if (!markers_.empty())
+    if (!marks_.empty())
       sql += ", marked AS (INSERT INTO klock.marks SELECT lock, key, expires::bigint, data FROM" +
-             markers_.table(values_) + k_if_won + k_replace_marker + ")";
+             marks_.table(values_) + k_if_won + k_replace_mark + ")";
     if (!events_.empty())
       sql += ", logged AS (" + insert_events(values_, prefix, events_) + " WHERE ((" +
              values_.array(locks_of_events_) + ")[place] IN (SELECT lock FROM written)) IS TRUE)";
@@ -154,7 +154,7 @@ class ChangesStatement {
   NewRows extended_{"lock, id, expires"};
   NewRows erased_{"lock, id"};
   NewRows entries_{"lock, id, version, expires, planned, data"};
-  NewRows markers_{"lock, key, expires, data"};
+  NewRows marks_{"lock, key, expires, data"};
   std::vector<Event> events_;
   std::vector<std::string> locks_of_events_;
 };

@@ -76,12 +76,12 @@ Result<bool> delete_job_row(Database& database, const std::string& prefix, const
 Status write_pause(Database& database, const std::string& lock_key, const ProcessInfo& who, Duration time,
                    Limits limits) {
   KLOCK_TRY(now, read_time(database, limits));
-  const rules::StoredMarker pause{k_pause_key, who, now, now + std::chrono::ceil<Time>(time)};
-  return put_marker_row(database, {{{}, lock_key}, k_pause_key}, pause.expires, rules::marker_text(pause),
-                        Commit::durable, limits);
+  const rules::StoredMark pause{k_pause_key, who, now, now + std::chrono::ceil<Time>(time)};
+  return put_mark_row(database, {{{}, lock_key}, k_pause_key}, pause.expires, rules::mark_text(pause),
+                      Commit::durable, limits);
 }
 
-// A record that becomes empty expires, and the upkeep of markers deletes it. Rows that a run has locked are
+// A record that becomes empty expires, and the upkeep of marks deletes it. Rows that a run has locked are
 // left for the next time, so this waits for nobody.
 Status tidy_job_rows(Database& database, const std::string& prefix, Limits limits) {
   Values values;

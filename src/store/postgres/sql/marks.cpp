@@ -24,75 +24,73 @@ std::string from_hex(const Rows& rows) {
   return percent_decode(escaped).value_or("");
 }
 
-// A table of `markers`, with the columns lock, key and place, which counts from 1.
-std::string asked_markers(Values& values, const std::vector<MarkerName>& markers) {
+// A table of `marks`, with the columns lock, key and place, which counts from 1.
+std::string asked_marks(Values& values, const std::vector<MarkName>& marks) {
   std::vector<std::string> locks;
   std::vector<std::string> keys;
-  for (const MarkerName& marker : markers) {
-    locks.push_back(stored_key(marker.lock.key));
-    keys.push_back(stored_key(marker.key));
+  for (const MarkName& mark : marks) {
+    locks.push_back(stored_key(mark.lock.key));
+    keys.push_back(stored_key(mark.key));
   }
   const std::string first = values.array(locks);
   return "unnest(" + first + ", " + values.array(keys) + ") WITH ORDINALITY AS asked (lock, key, place)";
 }
 
 // The subquery makes the server use the index, even if it last analysed the table when that was empty.
-std::string of_asked_marker(const std::string& column) {
+std::string of_asked_mark(const std::string& column) {
   return "(SELECT " + column + " FROM klock.marks WHERE marks.lock = asked.lock AND marks.key = asked.key)";
 }
 
-// `change` is the start of an UPDATE or a DELETE. The result ends with the condition that selects `markers`.
-std::string change_of_markers(Values& values, const std::string& change,
-                              const std::vector<MarkerName>& markers) {
-  return k_by_index + ("WITH asked AS (SELECT * FROM " + asked_markers(values, markers) + ") ") + change +
+// `change` is the start of an UPDATE or a DELETE. The result ends with the condition that selects `marks`.
+std::string change_of_marks(Values& values, const std::string& change, const std::vector<MarkName>& marks) {
+  return k_by_index + ("WITH asked AS (SELECT * FROM " + asked_marks(values, marks) + ") ") + change +
          " WHERE " + is_among("key", "asked");
 }
 
 }  // namespace
 
-// OFFSET keeps the server from looking each marker up twice.
-Result<BriefMarkers> find_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits) {
+// OFFSET keeps the server from looking each mark up twice.
+Result<BriefMarks> find_marks(Database& database, const std::vector<MarkName>& marks, Limits limits) {
   Values values;
   const std::string sql = "SELECT place, data FROM (SELECT place, " +
-                          of_asked_marker("CASE WHEN expires_us > " + now_us_subquery() + " THEN data END") +
-                          " AS data FROM " + asked_markers(values, markers) +
+                          of_asked_mark("CASE WHEN expires_us > " + now_us_subquery() + " THEN data END") +
+                          " AS data FROM " + asked_marks(values, marks) +
                           " OFFSET 0) AS found WHERE data IS NOT NULL";
-  KLOCK_TRY(found, database.read(values.in(sql), limits, markers.size() > 1 ? Answer::large : Answer::small));
-  BriefMarkers marked(markers.size());
+  KLOCK_TRY(found, database.read(values.in(sql), limits, marks.size() > 1 ? Answer::large : Answer::small));
+  BriefMarks marked(marks.size());
   for (const Row& row : found.rows)
-    marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = brief_marker(row.at(1));
+    marked.at(static_cast<std::size_t>(number_at(row, 0) - 1)) = brief_mark(row.at(1));
   return marked;
 }
 
 // Within a string of JSON each quote has a backslash, so the search finds only the member.
-Status extend_marker_rows(Database& database, const std::vector<MarkerName>& markers, Duration keep,
-                          Limits limits) {
+Status extend_mark_rows(Database& database, const std::vector<MarkName>& marks, Duration keep,
+                        Limits limits) {
   KLOCK_TRY(now, read_time(database, limits));
   Values values;
   const std::string update =
       "UPDATE klock.marks SET expires_us = " + values(now + std::chrono::duration_cast<Time>(keep));
-  std::string sql = change_of_markers(values, update, markers);
+  std::string sql = change_of_marks(values, update, marks);
   sql += " AND expires_us > " + values(now);
-  sql += " AND expires_us < " + values(now + k_marker_due) + R"( AND strpos(data, '"fixed":true') = 0)";
+  sql += " AND expires_us < " + values(now + k_mark_due) + R"( AND strpos(data, '"fixed":true') = 0)";
   KLOCK_CHECK(database.write(values.in(sql), Commit::lazy, limits));
   return {};
 }
 
-Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
-                           Limits limits) {
-  const std::string marker =
+Result<bool> delete_mark(Database& database, const std::string& lock_key, const std::string& key,
+                         Limits limits) {
+  const std::string mark =
       std::string("FROM klock.marks WHERE lock = $1 AND key = $2 AND expires_us > ") + k_now_us;
   const std::vector<std::string> values{stored_key(lock_key), stored_key(key)};
-  KLOCK_TRY(found, database.read({"SELECT " + marker, values}, limits));
+  KLOCK_TRY(found, database.read({"SELECT " + mark, values}, limits));
   if (found.rows.empty()) return false;
-  KLOCK_CHECK(database.write({"DELETE " + marker, values}, Commit::durable, limits));
+  KLOCK_CHECK(database.write({"DELETE " + mark, values}, Commit::durable, limits));
   return true;
 }
 
-Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,
-                      Limits limits) {
+Status delete_marks(Database& database, const std::vector<MarkName>& marks, Commit commit, Limits limits) {
   Values values;
-  const std::string sql = change_of_markers(values, "DELETE FROM klock.marks", markers);
+  const std::string sql = change_of_marks(values, "DELETE FROM klock.marks", marks);
   KLOCK_CHECK(database.write(values.in(sql), commit, limits));
   return {};
 }
@@ -101,9 +99,9 @@ Result<std::vector<StoredReport>> read_report_rows(Database& database, const std
                                                    Limits limits) {
   Values values;
   const std::string sql = "SELECT place, " +
-                          of_asked_marker("left(data, " + std::to_string(k_largest_report) + ")") + " FROM " +
-                          asked_markers(values, as_markers(names)) + " WHERE " +
-                          of_asked_marker("expires_us") + " > " + now_us_subquery();
+                          of_asked_mark("left(data, " + std::to_string(k_largest_report) + ")") + " FROM " +
+                          asked_marks(values, as_marks(names)) + " WHERE " + of_asked_mark("expires_us") +
+                          " > " + now_us_subquery();
   KLOCK_TRY(found, database.read(values.in(sql), limits, Answer::large));
   std::vector<StoredReport> reports(names.size(), {{}, std::chrono::floor<Milliseconds>(found.now).count()});
   for (Row& row : found.rows)
@@ -114,8 +112,8 @@ Result<std::vector<StoredReport>> read_report_rows(Database& database, const std
 Status write_report_row(Database& database, const ReportName& name, const ReportStore::TextAt& text_at,
                         Limits limits) {
   KLOCK_TRY(now, read_time(database, limits));
-  return put_marker_row(database, name.as_marker(), now + *report_life(name.place),
-                        text_at(std::chrono::floor<Milliseconds>(now).count()), Commit::lazy, limits);
+  return put_mark_row(database, name.as_mark(), now + *report_life(name.place),
+                      text_at(std::chrono::floor<Milliseconds>(now).count()), Commit::lazy, limits);
 }
 
 Result<bool> replace_report_row(Database& database, const ReportName& name, const std::string& before,
@@ -127,7 +125,7 @@ Result<bool> replace_report_row(Database& database, const ReportName& name, cons
       "WHERE $6::text = '' OR EXISTS (SELECT FROM klock.marks WHERE lock = $1 AND key = $2) "
       "ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = (excluded.expires_us, excluded.data) "
       "WHERE CASE WHEN marks.expires_us > $5::bigint THEN marks.data ELSE '' END = $6 RETURNING 1",
-      {stored_key(name.batch.key), stored_key(name.as_marker().key), std::to_string(expires.count()), after,
+      {stored_key(name.batch.key), stored_key(name.as_mark().key), std::to_string(expires.count()), after,
        std::to_string(now.count()), before}};
   KLOCK_TRY(replaced, database.write(replace, Commit::durable, limits));
   return !replaced.empty();
@@ -135,13 +133,13 @@ Result<bool> replace_report_row(Database& database, const ReportName& name, cons
 
 Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits) {
   // A write would create a schema that is missing.
-  KLOCK_TRY(marked, find_markers(database, as_markers(names), limits));
-  if (std::ranges::none_of(marked, &std::optional<BriefMarker>::has_value)) return {};
-  return delete_markers(database, as_markers(names), Commit::lazy, limits);
+  KLOCK_TRY(marked, find_marks(database, as_marks(names), limits));
+  if (std::ranges::none_of(marked, &std::optional<BriefMark>::has_value)) return {};
+  return delete_marks(database, as_marks(names), Commit::lazy, limits);
 }
 
-Status put_marker_row(Database& database, const MarkerName& name, Time expires, std::string data,
-                      Commit commit, Limits limits) {
+Status put_mark_row(Database& database, const MarkName& name, Time expires, std::string data, Commit commit,
+                    Limits limits) {
   const Statement put{
       "INSERT INTO klock.marks VALUES ($1, $2, $3::bigint, $4) ON CONFLICT (lock, key) DO UPDATE SET "
       "(expires_us, data) = (excluded.expires_us, excluded.data)",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What outlives the holds of a lock, and needs no rule: finding and removing markers of --once, the reports
-// of batches, and the newest request of --latest. See MarkerStore, ReportStore and NewestStore for the
+// What outlives the holds of a lock, and needs no rule: finding and removing marks of --once, the reports
+// of batches, and the newest request of --latest. See MarkStore, ReportStore and NewestStore for the
 // contracts.
 #pragma once
 
@@ -9,14 +9,12 @@
 
 namespace klock::postgres {
 
-Result<BriefMarkers> find_markers(Database& database, const std::vector<MarkerName>& markers, Limits limits);
+Result<BriefMarks> find_marks(Database& database, const std::vector<MarkName>& marks, Limits limits);
 
-Status extend_marker_rows(Database& database, const std::vector<MarkerName>& markers, Duration keep,
-                          Limits limits);
-Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
-                           Limits limits);
-Status delete_markers(Database& database, const std::vector<MarkerName>& markers, Commit commit,
-                      Limits limits);
+Status extend_mark_rows(Database& database, const std::vector<MarkName>& marks, Duration keep, Limits limits);
+Result<bool> delete_mark(Database& database, const std::string& lock_key, const std::string& key,
+                         Limits limits);
+Status delete_marks(Database& database, const std::vector<MarkName>& marks, Commit commit, Limits limits);
 
 Result<std::vector<StoredReport>> read_report_rows(Database& database, const std::vector<ReportName>& names,
                                                    Limits limits);
@@ -27,8 +25,8 @@ Result<bool> replace_report_row(Database& database, const ReportName& name, cons
 Status delete_report_rows(Database& database, const std::vector<ReportName>& names, Limits limits);
 
 // Replaces the row of `name`. Precondition: that of Database::write().
-Status put_marker_row(Database& database, const MarkerName& name, Time expires, std::string data,
-                      Commit commit, Limits limits);
+Status put_mark_row(Database& database, const MarkName& name, Time expires, std::string data, Commit commit,
+                    Limits limits);
 // Returns the server's time. This is the least read that Database::write() needs.
 Result<Time> read_time(Database& database, Limits limits);
 

@@ -20,7 +20,7 @@ using rules::Record;
 
 constexpr std::size_t k_most_of_small_read = 20;
 
-// Each row of a read is a header, an entry or a marker.
+// Each row of a read is a header, an entry or a mark.
 enum Column : std::size_t {
   part_column,
   lock_column,
@@ -42,7 +42,7 @@ std::string select_pauses(const std::string& condition) {
          " AND key = '" + stored_key(k_pause_key) + "'";
 }
 
-std::string select_markers(const std::string& condition) {
+std::string select_marks(const std::string& condition) {
   return "SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + condition;
 }
 
@@ -59,8 +59,8 @@ void add_row(Record& record, const Row& row) {
     entry.version = version;
     entry.expires = expires;
   } else {
-    auto& marker = row.at(part_column) == "pause" ? record.pause : record.marker;
-    marker.emplace(rules::parse_marker(row.at(data_column))).expires = expires;
+    auto& mark = row.at(part_column) == "pause" ? record.pause : record.mark;
+    mark.emplace(rules::parse_mark(row.at(data_column))).expires = expires;
   }
 }
 
@@ -116,7 +116,7 @@ class ChangeStatement {
       sql += ", erased AS (DELETE FROM klock.entries WHERE lock = " + lock_ + " AND id = ANY (" +
              values_.array(change_.erased) + ") AND EXISTS (SELECT FROM won))";
     if (has_all_parts_ || !change_.put.empty()) sql += ", put AS (" + put_entries() + ")";
-    if (change_.marker) sql += ", marked AS (" + put_marker(*change_.marker) + ")";
+    if (change_.mark) sql += ", marked AS (" + put_mark(*change_.mark) + ")";
     if (has_all_parts_ || !change_.events.empty())
       sql += ", logged AS (" +
              insert_events(values_, prefix_, change_.events, with_fence("data", "fence", "won.fence")) +
@@ -202,10 +202,9 @@ class ChangeStatement {
            values_.array(texts) + ") AS new (id, expires_us, data)" + k_replace_entry;
   }
 
-  std::string put_marker(const rules::StoredMarker& marker) {
-    return "INSERT INTO klock.marks SELECT " + lock_ + ", " + values_(stored_key(marker.key)) + ", " +
-           values_(marker.expires) + ", " + values_(rules::marker_text(marker)) + " FROM won" +
-           k_replace_marker;
+  std::string put_mark(const rules::StoredMark& mark) {
+    return "INSERT INTO klock.marks SELECT " + lock_ + ", " + values_(stored_key(mark.key)) + ", " +
+           values_(mark.expires) + ", " + values_(rules::mark_text(mark)) + " FROM won" + k_replace_mark;
   }
 
   const std::string& prefix_;
@@ -225,7 +224,7 @@ Statement select_record(const rules::Query& query) {
   std::string sql = select_headers(of_lock) + " UNION ALL " + select_entries(of_lock + of_ids);
   if (query.ids.empty()) sql += " UNION ALL " + select_pauses(of_lock);
   if (query.once)
-    sql += " UNION ALL " + select_markers(of_lock + " AND key = " + values(stored_key(*query.once)));
+    sql += " UNION ALL " + select_marks(of_lock + " AND key = " + values(stored_key(*query.once)));
   return values.in(sql);
 }
 
@@ -249,7 +248,7 @@ Result<Record> read_record(Database& database, const rules::Query& query, Limits
   KLOCK_TRY(snapshot, database.read(select_record(query), limits));
   Record record = empty_record(snapshot);
   for (const Row& row : snapshot.rows) add_row(record, row);
-  if (record.marker && query.once) record.marker->key = *query.once;
+  if (record.mark && query.once) record.mark->key = *query.once;
   return record;
 }
 
@@ -268,7 +267,7 @@ Result<std::vector<Record>> read_records(Database& database, const std::vector<r
   sql += ", " + values.array(keys) + ") WITH ORDINALITY AS asked (lock, once, place), LATERAL (" +
          select_headers(of_lock) + " UNION ALL " + select_entries(of_lock) + " UNION ALL " +
          select_pauses(of_lock + " AND once <> '%'") + " UNION ALL " +
-         select_markers(of_lock + " AND once <> '%' AND key = once") + " OFFSET 0) AS found";
+         select_marks(of_lock + " AND once <> '%' AND key = once") + " OFFSET 0) AS found";
   KLOCK_TRY(snapshot, database.read(values.in(sql), limits,
                                     queries.size() > k_most_of_small_read ? Answer::large : Answer::small));
   std::vector<Record> records(queries.size(), empty_record(snapshot));
@@ -277,7 +276,7 @@ Result<std::vector<Record>> read_records(Database& database, const std::vector<r
     const auto& [key, once, ids, is_urgent] = queries.at(place);
     if (ids.empty() || row.at(part_column) != "entry" || std::ranges::count(ids, row.at(id_column)) > 0)
       add_row(records[place], row);
-    if (records[place].marker) records[place].marker->key = *once;
+    if (records[place].mark) records[place].mark->key = *once;
   }
   return records;
 }

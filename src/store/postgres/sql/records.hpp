@@ -19,7 +19,7 @@ inline constexpr Time k_longest_delay = std::chrono::hours(1);
 inline constexpr char k_replace_entry[] =
     " ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) = "
     "(excluded.version, excluded.expires_us, excluded.data)";
-inline constexpr char k_replace_marker[] =
+inline constexpr char k_replace_mark[] =
     " ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = "
     "(excluded.expires_us, excluded.data)";
 

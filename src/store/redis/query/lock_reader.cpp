@@ -375,16 +375,16 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
   return read_details(client, readings, deadline, interrupt);
 }
 
-Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
-                                                    const std::vector<MarkerName>& markers, Instant deadline,
-                                                    Interrupt interrupt, const Arguments& arguments) {
-  std::vector<Reply> replies(markers.size());
+Io<std::vector<Reply>> LockReader::send_for_marks(std::string_view command,
+                                                  const std::vector<MarkName>& marks, Instant deadline,
+                                                  Interrupt interrupt, const Arguments& arguments) {
+  std::vector<Reply> replies(marks.size());
   const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
     std::string key;
     std::vector<std::string_view> words{command, {}};
     std::vector<std::string> more;
     const auto words_for = [&](std::size_t position) -> const std::vector<std::string_view>& {
-      words[1] = key = once_key(markers[position].lock.key, markers[position].key);
+      words[1] = key = once_key(marks[position].lock.key, marks[position].key);
       if (arguments) more = arguments(position);
       words.resize(2);
       words.insert(words.end(), more.begin(), more.end());
@@ -405,7 +405,7 @@ Io<std::vector<Reply>> LockReader::send_for_markers(std::string_view command,
     return {};
   };
   std::vector<std::string_view> lock_keys;
-  for (const MarkerName& marker : markers) lock_keys.push_back(marker.lock.key);
+  for (const MarkName& mark : marks) lock_keys.push_back(mark.lock.key);
   KLOCK_TRY(unserved, read_all(lock_keys, read_batch, deadline, interrupt));
   if (!unserved.empty()) return unserved_slot();
   return replies;
@@ -417,7 +417,7 @@ Io<std::vector<StoredReport>> LockReader::read_reports(const std::vector<ReportN
   const std::string last_byte = std::to_string(k_largest_report - 1);
   const auto read_batch = [&](Client& client, const Positions& batch) -> Io<void> {
     const auto key_of = [&](std::size_t position) {
-      return once_key(names[position].batch.key, names[position].as_marker().key);
+      return once_key(names[position].batch.key, names[position].as_mark().key);
     };
     Pipeline out;
     for (const std::size_t position : batch) out.add({"GETRANGE", key_of(position), "0", last_byte});

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Reads the state of many locks at once: their holders, waiters, markers and reports.
+// Reads the state of many locks at once: their holders, waiters, marks and reports.
 #pragma once
 
 #include "jobs/batch_report.hpp"
@@ -33,11 +33,11 @@ class LockReader {
 
   using Arguments = std::function<std::vector<std::string>(std::size_t position)>;
 
-  // Sends `command` with the key of each marker and any `arguments`, and returns the replies in the same
+  // Sends `command` with the key of each mark and any `arguments`, and returns the replies in the same
   // order. An error reply becomes a fault. The command must be safe to repeat.
-  Io<std::vector<Reply>> send_for_markers(std::string_view command, const std::vector<MarkerName>& markers,
-                                          Instant deadline, Interrupt interrupt,
-                                          const Arguments& arguments = {});
+  Io<std::vector<Reply>> send_for_marks(std::string_view command, const std::vector<MarkName>& marks,
+                                        Instant deadline, Interrupt interrupt,
+                                        const Arguments& arguments = {});
 
   // See ReportStore::read_reports().
   Io<std::vector<StoredReport>> read_reports(const std::vector<ReportName>& names, Instant deadline,

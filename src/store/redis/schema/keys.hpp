@@ -11,7 +11,7 @@ namespace klock::redis {
 // The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole key.
 std::string_view slot_part(std::string_view key);
 
-// The key of a marker of the lock `lock_key`.
+// The key of a mark of the lock `lock_key`.
 std::string once_key(std::string_view lock_key, std::string_view once);
 
 // The keys of one lock, in the order in which the scripts expect them (see scripts/keys.lua). Except for
@@ -41,8 +41,8 @@ struct LockKeys {
   std::string jobs;         // the records of the prefix's jobs
   std::string channel_prefix;
 
-  // The lock's own keys, as a script takes them. `once` is the marker's key (see once_key()), or empty if
-  // there is no marker.
+  // The lock's own keys, as a script takes them. `once` is the mark's key (see once_key()), or empty if
+  // there is no mark.
   std::vector<std::string_view> own(std::string_view once = {}) const {
     return {key,  holders, waiters, queue, fence, requests, readers, slots, joined, once.empty() ? key : once,
             pause};

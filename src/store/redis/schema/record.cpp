@@ -135,8 +135,7 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string marker_json(const ProcessInfo& who, bool is_fixed, const std::string& note,
-                        std::int64_t until_ms) {
+std::string mark_json(const ProcessInfo& who, bool is_fixed, const std::string& note, std::int64_t until_ms) {
   JsonWriter json;
   json.add_person(who);
   json.add("message", first_bytes(who.message, k_max_text));
@@ -147,17 +146,17 @@ std::string marker_json(const ProcessInfo& who, bool is_fixed, const std::string
   return json.text();
 }
 
-Marker parse_marker(std::string_view key, std::string_view text, std::int64_t pttl) {
+Mark parse_mark(std::string_view key, std::string_view text, std::int64_t pttl) {
   const StoredJson json(text);
-  Marker marker{std::string(key),        json.person(),      json.number("since_ms"), std::nullopt,
-                json.number("until_ms"), json.flag("fixed"), json.text("note")};
-  if (pttl >= 0) marker.expires_in = Milliseconds(pttl);
-  return marker;
+  Mark mark{std::string(key),        json.person(),      json.number("since_ms"), std::nullopt,
+            json.number("until_ms"), json.flag("fixed"), json.text("note")};
+  if (pttl >= 0) mark.expires_in = Milliseconds(pttl);
+  return mark;
 }
 
 std::optional<Pause> parse_pause(const Reply& value) {
   if (value.type != Reply::Type::string || value.text.empty()) return std::nullopt;
-  return parse_marker(k_pause_key, value.text, -1);
+  return parse_mark(k_pause_key, value.text, -1);
 }
 
 std::string request_json(const StopRequest& request, std::string_view id) {

@@ -59,7 +59,7 @@ Result<AcquireReply> parse_acquire_reply(const Reply& reply, const Claim& claim,
   if (word == "probe") return ProbeReply{};
   if (word == "paused") return Attempt(Busy{.pause = parse_pause(reply.at(1))});
   if (word == "completed" && claim.once)
-    return Attempt(Completed{parse_marker(claim.once->key, reply.text_at(1), reply.number_at(2))});
+    return Attempt(Completed{parse_mark(claim.once->key, reply.text_at(1), reply.number_at(2))});
   if (word == "upgrade") return asks_for_more(parse_mode(reply.text_at(1)).mode, claim.mode);
   if (word == "slots") return other_slots(static_cast<std::size_t>(reply.number_at(1)), claim.slots);
   return unknown_reply();

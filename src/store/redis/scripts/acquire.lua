@@ -2,8 +2,8 @@
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
---   {'completed', marker, left (ms)}              the marker of --once exists
---   {'paused', marker}                            the lock is paused
+--   {'completed', mark, left (ms)}              the mark of --once exists
+--   {'paused', mark}                            the lock is paused
 --   {'upgrade', mode}                             we ask for more than an ancestor's hold, which has this mode
 --   {'slots', count}                              the holders use --slots `count`, and we use another number
 --   {'forgotten'}                                 the server has lost our place, and a holder may yet reclaim; nothing was done
@@ -258,10 +258,10 @@ end
 
 local place = place_of(token)
 if ONCE ~= K and not (place and holder_of(token)) then
-  local marker = redis.call('GET', ONCE)
-  if marker then
+  local mark = redis.call('GET', ONCE)
+  if mark then
     log_no_lock('skipped')
-    return {'completed', marker, redis.call('PTTL', ONCE)}
+    return {'completed', mark, redis.call('PTTL', ONCE)}
   end
 end
 local covered = not place and join()

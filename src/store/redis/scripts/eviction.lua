@@ -1,4 +1,4 @@
--- Returns an error reply if the server has evicted keys and may go on doing so. A lock or a marker may then be missing, so
+-- Returns an error reply if the server has evicted keys and may go on doing so. A lock or a mark may then be missing, so
 -- no new work may start. Returns nil if the server does not tell.
 local function refusal_for_eviction()
   if Arg.allows_eviction == Flag.yes then return nil end

@@ -95,8 +95,8 @@ klock_script(release Release ${lock_parts} FAST_PATH short_release
   ARGUMENTS
     token
     if_gone      # IfGone: with reclaim or redlock_add, a forgotten hold is restored first
-    marker       # the marker of --once to write ('': none)
-    marker_life  # ms
+    mark       # the mark of --once to write ('': none)
+    mark_life  # ms
     whose        # Whose
     min_hold     # ms
     event        # the event to log: for a waiter its outcome; 'lost' for a hold that we believe is no longer ours; '' to log

@@ -8,8 +8,8 @@
 --   READERS      sorted set: the tokens of shared holds, by the end of their lease
 --   SLOTS        sorted set: the same for holds with --slots
 --   JOINED       sorted set: the runs that have joined a hold
---   ONCE         the marker of --once, or K again if the claim has no marker
---   PAUSE        the marker of `klock pause`
+--   ONCE         the mark of --once, or K again if the claim has no mark
+--   PAUSE        the mark of `klock pause`
 --   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS
 --                the index, the log, the statistics and the jobs, which all locks of a prefix share. The client leaves
 --                these keys out if its Redis user may not use them.

@@ -8,7 +8,7 @@
 --   {'not_mine'[, request]}  somebody else holds the lock exclusively
 --   {..., '', 'unlogged'}    as the last two, but without a trace of the hold; only the caller knows whether that is a loss
 --   {'asked'}                the hold is that of another process's run, which was asked to stop its command and release
-local token, marker, whose = Arg.token, Arg.marker, Arg.whose
+local token, mark, whose = Arg.token, Arg.mark, Arg.whose
 results[token], jobs[token] = Arg.result, Arg.job
 
 -- Another process may have another clock, and never asks for the lock again.
@@ -27,7 +27,7 @@ if ancestor then
 end
 local place, holder = place_of(token), holder_of(token)
 -- The server may have forgotten the hold since its last renewal. We restore it, so that it ends like any other hold, with its
--- marker and cooldown.
+-- mark and cooldown.
 local reclaims = not ancestor and (Arg.if_gone == IfGone.reclaim or Arg.if_gone == IfGone.redlock_add) and Arg.event ~= 'lost'
 local restores = reclaims and not (place and holder) and may_restore(token, Arg.fence, Arg.mode)
 local function done(request)
@@ -49,8 +49,8 @@ if Arg.event == '' and not (holder and holder.fence ~= '0') then is_logging = fa
 -- The --min-hold of a nested run is ignored.
 if holder and not ancestor then holder.min_hold = tonumber(Arg.min_hold) end
 
-local function mark()
-  if marker ~= '' and place and holder then redis.call('SET', ONCE, marker, 'PX', Arg.marker_life) end
+local function set_mark()
+  if mark ~= '' and place and holder then redis.call('SET', ONCE, mark, 'PX', Arg.mark_life) end
 end
 
 -- When we release another process's hold, tell_released() informs that process by a stop request.
@@ -88,7 +88,7 @@ end
 
 local joiners, last = joiners_of(token)
 if ancestor and not (holder and holder.state == HoldState.left and #joiners == 0) then
-  mark()
+  set_mark()
   return {place and 'done' or 'gone', request}
 end
 if place and holder and #joiners > 0 then
@@ -100,7 +100,7 @@ if place and holder and #joiners > 0 then
   lease(token, place, last - now)
   write_holder(token, holder, last - now)
   note_lease(token, last - now, HoldState.left)
-  mark()
+  set_mark()
   if whose == Whose.other then tell_released() end
   return done(request)
 end
@@ -132,14 +132,14 @@ if place then
     if place ~= K then settle_shared() end
     write_holder(token, holder, rest)
     note_in_index(rest)
-    mark()
+    set_mark()
     call_waiters(0, rest)
     return done()
   end
 end
 
 evict(token)
-mark()
+set_mark()
 if place or (waiter and not holder) then log_it(waiter) end
 -- If the caller reclaims or is a Redlock, raise the stored fence. A renewal of ours that is still on its way
 -- can then neither restore the hold nor add it to this server.

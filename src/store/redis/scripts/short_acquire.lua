@@ -1,5 +1,5 @@
 -- The fast path of acquire.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
--- the usual case: an exclusive claim without a marker, for a lock that is free and has no waiters, or that was
+-- the usual case: an exclusive claim without a mark, for a lock that is free and has no waiters, or that was
 -- granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
 local token, ttl, how, details, state = Arg.token, Arg.ttl, Arg.how, Arg.details, Arg.state
 local may = redis.acl_check_cmd  -- since Redis 7.0

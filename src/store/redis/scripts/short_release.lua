@@ -31,7 +31,7 @@ else
     redis.call('ZREM', QUEUE, first)
   end
 end
-if Arg.marker ~= '' then redis.call('SET', ONCE, Arg.marker, 'PX', Arg.marker_life) end
+if Arg.mark ~= '' then redis.call('SET', ONCE, Arg.mark, 'PX', Arg.mark_life) end
 if Arg.if_gone == IfGone.reclaim then redis.call('SET', FENCE, text(fence + 1), 'PX', Keep.fence_ms) end
 local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), Arg.result
 local held_text = text(held)

@@ -312,7 +312,7 @@ std::string_view ScriptSession::if_gone() const {
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
-  // The guard of a dead call cannot tell a lost hold from one that the call has released, or has never got.
+  // The guard of a dead invocation cannot tell a lost hold from one that it has released, or has never got.
   const bool is_inherited = pipeline_ && !tried_;
   const scripts::Renew arguments{.token = token_,
                                  .ttl = ttl,
@@ -365,15 +365,15 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
 // The call refers to texts that live only during `use`.
 template <class Use>
 auto ScriptSession::with_release_call(const HoldEnd& end, Instant begun, const Use& use) {
-  const std::string marker =
-      end.write_marker && claim_.once ? marker_json(claim_.who, claim_.once->is_fixed, end.note) : "";
+  const std::string mark =
+      end.write_mark && claim_.once ? mark_json(claim_.who, claim_.once->is_fixed, end.note) : "";
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const std::string sent = release_time(begun);
   const std::string job = job_argument(EventKind::released, claim_, end);
   const scripts::Release arguments{.token = claim_.token.value,
                                    .if_gone = silent_ ? IfGone::report : if_gone(),
-                                   .marker = marker,
-                                   .marker_life = keep_,
+                                   .mark = mark,
+                                   .mark_life = keep_,
                                    .whose = has_joined() ? Whose::joined : whose(),
                                    .min_hold = min_hold,
                                    .event = silent_ ? std::string_view() : event_name(end.kind),

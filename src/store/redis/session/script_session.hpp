@@ -2,7 +2,6 @@
 // Acquires, renews and releases one lock with the Lua scripts, on the Redis server that is in charge.
 #pragma once
 
-#include "lease/hold_request.hpp"
 #include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/client/job_records.hpp"
@@ -94,7 +93,7 @@ class ScriptSession final : public Hold, Pipelined {
   const std::string max_waiters_;
   std::string token_;         // the token of the hold: ours, or that of the ancestor that we joined
   std::string hold_mode_;     // the mode of the hold that `token_` names
-  std::string keep_;          // the lifetime (ms) of the marker of --once
+  std::string keep_;          // the lifetime (ms) of the mark of --once
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
   std::string revoked_;  // keeps last_unanswered_release() alive for a ScriptCall

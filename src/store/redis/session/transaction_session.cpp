@@ -61,8 +61,8 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
     fence,
     queue,
     pause,
-    marker,
-    marker_pttl
+    mark,
+    mark_pttl
   };
   for (std::size_t i = 0; i < replies.size(); ++i) {
     // These errors do no harm: a refused TIME or pause, and WRONGTYPE for the value of another program's key.
@@ -93,8 +93,8 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   seen.fence = replies[fence].text;
   seen.pause = parse_pause(replies[pause]);
   seen.first_waiter = replies[queue].text_at(0);
-  if (replies.size() > marker && replies[marker].type == Reply::Type::string && !claim_.once->replaces)
-    seen.marker = parse_marker(claim_.once->key, replies[marker].text, replies[marker_pttl].integer);
+  if (replies.size() > mark && replies[mark].type == Reply::Type::string && !claim_.once->replaces)
+    seen.mark = parse_mark(claim_.once->key, replies[mark].text, replies[mark_pttl].integer);
   return seen;
 }
 
@@ -206,7 +206,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
             fence = seen.entry->fence;
             return writes_of_renewal(seen);
           }
-          if ((seen.is_taken && !is_mine(seen)) || seen.marker || seen.pause) return Pipeline();
+          if ((seen.is_taken && !is_mine(seen)) || seen.mark || seen.pause) return Pipeline();
           fence = std::to_string(std::max(last_fence(seen.fence).value_or(0) + 1, seen.now_us));
           return writes_of_take(seen, fence);
         },
@@ -220,7 +220,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
-    if (done->answers.empty() && (seen.marker || seen.pause))
+    if (done->answers.empty() && (seen.mark || seen.pause))
       needs_cancel_ = !is_first || client_.sent_again() || is_mine(seen);
     if (done->answers.empty()) return not_taken(seen, enqueue, deadline, interrupt);
     // Check that the first write has worked: before Redis 6.0.9, WATCH does not notice that a key has
@@ -245,9 +245,9 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
 
 Result<Attempt> TransactionSession::not_taken(const Seen& seen, bool enqueue, Instant deadline,
                                               Interrupt interrupt) {
-  if (seen.marker) {
+  if (seen.mark) {
     log_no_lock(EventKind::skipped, interrupt);
-    return Attempt(Completed{*seen.marker});
+    return Attempt(Completed{*seen.mark});
   }
   if (seen.pause) {
     end_.reason = k_paused_reason;
@@ -405,9 +405,9 @@ Result<Renewal> TransactionSession::loss(const Seen& seen, Instant deadline, Int
 Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   Pipeline out;
   const std::string id = claim_.token.id();
-  const auto write_marker = [&] {
-    if (end_.write_marker && claim_.once)
-      out.add({"SET", once_key_, marker_json(claim_.who, claim_.once->is_fixed, end_.note), "PX",
+  const auto write_mark = [&] {
+    if (end_.write_mark && claim_.once)
+      out.add({"SET", once_key_, mark_json(claim_.who, claim_.once->is_fixed, end_.note), "PX",
                text(whole(claim_.once->keep))});
   };
   const auto ask = [&] {
@@ -415,7 +415,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     out.add({"HSET", keys_.requests, id, request});
     out.add({"PEXPIRE", keys_.requests, text(std::max(k_shortest_request, Milliseconds(seen.pttl)))});
   };
-  // Keeps the lock taken for `life`, sets the state of our entry to `state`, and writes the marker if one is
+  // Keeps the lock taken for `life`, sets the state of our entry to `state`, and writes the mark if one is
   // due.
   const auto stay = [&](std::string_view state, Milliseconds life) {
     HoldEntry entry = *seen.entry;
@@ -424,7 +424,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     out.add({"PEXPIRE", keys_.key, text(life)});
     out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(entry)});
     out.add({"PEXPIRE", keys_.holders, text(life + k_after)});
-    write_marker();
+    write_mark();
   };
   if (!is_mine(seen)) return out;
   // Another process's run must stop its command before the lock is released, so we only ask it to release.
@@ -449,7 +449,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   out.add({"DEL", keys_.key});
   out.add({"HDEL", keys_.holders, claim_.token.value});
   out.add({"HDEL", keys_.requests, id});
-  write_marker();
+  write_mark();
   // Raise the fence, so that a renewal of ours that is still on its way cannot restore the hold.
   if (claim_.reclaim && (!seen.fence.empty() || !fence_.empty()))
     out.add({"SET", keys_.fence,

@@ -57,7 +57,7 @@ class TransactionSession final : public Hold {
     // When (wall time, ms) the last record of a run that has joined our hold expires; 0: there is no such
     // run.
     std::int64_t joined_until = 0;
-    std::optional<Marker> marker;
+    std::optional<Mark> mark;
     std::optional<Pause> pause;
 
     const std::string& occupant() const { return sharer.empty() ? token : sharer; }

@@ -28,7 +28,7 @@ struct Limits {
 
 struct Query {
   std::string key;                       // LockName::key
-  std::optional<std::string> once = {};  // also read the marker with this key
+  std::optional<std::string> once = {};  // also read the mark with this key
   std::vector<std::string> ids = {};     // read only these entries; empty: all
   bool is_urgent = false;  // others wait for the change, so it pauses less and yields to one priority only
 };

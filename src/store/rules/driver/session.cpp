@@ -83,7 +83,7 @@ Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
 
 void Session::begin(bool enqueue, Instant /*deadline*/, Interrupt /*interrupt*/) {
   if (caller_.claim.is_item)
-    queue(record_with_marker(),
+    queue(record_with_mark(),
           [=, this](const Record& record) { return rules::attempt(record, caller_, enqueue); });
 }
 
@@ -104,7 +104,7 @@ Query Session::whole_record() const {
   return {caller_.claim.lock.key};
 }
 
-Query Session::record_with_marker() const {
+Query Session::record_with_mark() const {
   Query query = whole_record();
   if (caller_.claim.once) query.once = caller_.claim.once->key;
   return query;
@@ -121,7 +121,7 @@ bool Session::is_waiting() const {
 }
 
 Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
-  Query query = record_with_marker();
+  Query query = record_with_mark();
   // A waiter that pauses for long would miss its turn.
   query.is_urgent = is_waiting() && !caller_.memory.own->asleep;
   const bool has_waited = is_waiting();

@@ -4,7 +4,6 @@
 // for the contracts.
 #pragma once
 
-#include "lease/hold_request.hpp"
 #include "store/rules/driver/transaction.hpp"
 
 #include <memory>
@@ -39,7 +38,7 @@ class Session final : public Hold, Pipelined {
   template <class Rule>
   void queue(Query query, Rule rule);
   Query whole_record() const;
-  Query record_with_marker() const;
+  Query record_with_mark() const;
   Query own_entries() const;
   bool is_waiting() const;
   void settle_as_holder(Limits limits);

@@ -121,6 +121,18 @@ std::function<bool(ItemIndex)> SimulatedInvocation::room_for_arguments() const {
   return [](ItemIndex) { return true; };
 }
 
+void SimulatedInvocation::note_start(const HeldItem& item) {
+  const ItemIndex index = item.index;
+  const World::Lock* const lock = world_.holder_of(item.claim.lock.key);
+  World::Work& work = world_.works[item.claim.lock.key];
+  EXPECT_TRUE(lock != nullptr && lock->token == item.claim.token.value) << index << " lacks its lock";
+  EXPECT_FALSE(std::exchange(work.is_running, true)) << index << " runs twice at once";
+  EXPECT_TRUE(world_.has_long_outage() || work.owed_by.empty()) << index << " has succeeded already";
+  EXPECT_EQ(std::ranges::count(starts_, index), 0) << index << " has a second turn";
+  ++work.starts;
+  starts_.push_back(index);
+}
+
 void SimulatedInvocation::start(const Items& items) {
   const ScheduleLimits& limits = world_.scene.limits;
   EXPECT_LT(commands_.size(), limits.parallel);
@@ -130,14 +142,7 @@ void SimulatedInvocation::start(const Items& items) {
   Command& command = commands_[worker] = {{}, world_.now};
   for (const ItemIndex index : items) {
     HeldItem& item = *command.items.emplace_back(&dispatcher_.held()[index]);
-    const World::Lock* const lock = world_.holder_of(item.claim.lock.key);
-    World::Work& work = world_.works[item.claim.lock.key];
-    EXPECT_TRUE(lock != nullptr && lock->token == item.claim.token.value) << index << " lacks its lock";
-    EXPECT_FALSE(std::exchange(work.is_running, true)) << index << " runs twice at once";
-    EXPECT_TRUE(world_.has_long_outage() || work.owed_by.empty()) << index << " has succeeded already";
-    EXPECT_EQ(std::ranges::count(starts_, index), 0) << index << " has a second turn";
-    ++work.starts;
-    starts_.push_back(index);
+    note_start(item);
     item.worker = worker;
     item.row->state = ItemState::running;
     holds_.note_start(item.id);

@@ -43,6 +43,7 @@ class SimulatedInvocation final : CommandRunner, TaskRunner {
   void wake_at(Instant time, Instant& planned, void (SimulatedInvocation::*event)());
   void follow();
   void work();
+  void note_start(const HeldItem& item);
   void guard(std::size_t worker);
   void stop_command(std::size_t worker, StopCause cause);
   void end_command(std::size_t worker);

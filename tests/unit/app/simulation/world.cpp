@@ -50,7 +50,7 @@ class Session final : public Hold {
   Result<ReleaseResult> release(const HoldEnd& end, Instant, Interrupt) override {
     bool arrives = true;
     const auto& loses = world_.scene.loses_release;
-    const bool is_lost = end.write_marker && loses && loses(world_, key_, arrives);
+    const bool is_lost = end.write_mark && loses && loses(world_, key_, arrives);
     auto released = arrives ? request(world_, [&] { return end_hold(end); }) : ReleaseResult{};
     return is_lost ? failure(ErrorKind::unreachable, "no reply") : released;
   }
@@ -65,7 +65,7 @@ class Session final : public Hold {
   }
   ReleaseResult end_hold(const HoldEnd& end) {
     if (!is_ours()) return {world_.holder_of(key_) != nullptr ? Released::not_mine : Released::gone};
-    if (end.write_marker) set_mark(world_, key_);
+    if (end.write_mark) set_mark(world_, key_);
     const World::Work& work = world_.works[key_];
     EXPECT_FALSE(work.is_running) << key_ << " is released during its command";
     EXPECT_TRUE(work.owed_by != claim_.token.value || work.is_marked || end.kind == EventKind::lost)
@@ -80,7 +80,7 @@ class Session final : public Hold {
   const std::string key_ = claim_.is_item ? claim_.lock.key : claim_.lock.key + '/' + claim_.token.value;
 };
 
-class Store final : public LockStore, MarkerStore {
+class Store final : public LockStore, MarkStore {
  public:
   explicit Store(World& world) : LockStore({}), world_(world) {}
 
@@ -102,17 +102,17 @@ class Store final : public LockStore, MarkerStore {
       return states;
     });
   }
-  Result<BriefMarkers> read_markers(const std::vector<MarkerName>& names, Instant, Interrupt) override {
+  Result<BriefMarks> read_marks(const std::vector<MarkName>& names, Instant, Interrupt) override {
     return request(world_, [&] {
-      BriefMarkers found(names.size());
+      BriefMarks found(names.size());
       for (std::size_t i = 0; i < names.size(); ++i)
         if (names[i].key == "done" && world_.works[names[i].lock.key].is_marked) found[i].emplace();
       return found;
     });
   }
-  Status add_markers(const std::vector<NewMarker>& marks, Instant, Interrupt) override {
+  Status add_marks(const std::vector<NewMark>& marks, Instant, Interrupt) override {
     const auto add = [&] {
-      for (const NewMarker& mark : marks) set_mark(world_, mark.claim.lock.key);
+      for (const NewMark& mark : marks) set_mark(world_, mark.claim.lock.key);
       return true;
     };
     KLOCK_CHECK(request(world_, add));
@@ -127,14 +127,14 @@ class Store final : public LockStore, MarkerStore {
   std::vector<Result<EvictionResult>> evict(const EvictionRequest&, std::span<const Holder>) override {
     return {unexpected()};
   }
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
+  Result<std::optional<Mark>> mark(const LockName&, const std::string&, Instant) override {
     return unexpected();
   }
-  Status extend_markers(const std::vector<MarkerName>&, Duration, Instant, Interrupt) override {
+  Status extend_marks(const std::vector<MarkName>&, Duration, Instant, Interrupt) override {
     return unexpected();
   }
-  Result<bool> clear_marker(const LockName&, const std::string&, Instant) override { return unexpected(); }
-  Status clear_markers(const std::vector<MarkerName>&, Instant) override { return unexpected(); }
+  Result<bool> clear_mark(const LockName&, const std::string&, Instant) override { return unexpected(); }
+  Status clear_marks(const std::vector<MarkName>&, Instant) override { return unexpected(); }
 
  private:
   static Unexpected<Error> unexpected() {

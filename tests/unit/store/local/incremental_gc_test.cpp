@@ -66,7 +66,7 @@ TEST_F(IncrementalGcTest, LaterCallsRemoveTheRestAlsoBetweenFilesThatAreStillNee
 }
 
 TEST_F(IncrementalGcTest, TheBoundedSamplesOfASeriesReachEveryFileOfALargeDirectory) {
-  const int files = k_most_checked_in_series + k_most_checked_files;
+  const int files = k_most_checked_for_items + k_most_checked_files;
   create_files(files);
   std::set<std::string> seen;
   for (int call = 0; call < 1'000'000 && std::ssize(seen) < files; ++call) {
@@ -77,7 +77,7 @@ TEST_F(IncrementalGcTest, TheBoundedSamplesOfASeriesReachEveryFileOfALargeDirect
       return false;
     };
     collect_some_garbage(directory_, is_ours, keep, true);
-    ASSERT_TRUE(checked == 0 || checked == k_most_checked_in_series) << checked;
+    ASSERT_TRUE(checked == 0 || checked == k_most_checked_for_items) << checked;
   }
   EXPECT_EQ(std::ssize(seen), files);
 }

@@ -178,7 +178,7 @@ TEST_F(RedisAcl, WhatIsSentWithARefusedLoginTakesNoEffect) {
     EXPECT_FALSE(ask_stop(*elsewhere, {"held", "klock:held"}, shown, {"bob", ""}, soon()));
     EXPECT_FALSE(remove_hold(*elsewhere, {"held", "klock:held"}, shown, {"bob", ""}, soon()));
     server().command({"SET", "{klock:held}:once:k", "{}"});
-    EXPECT_FALSE(elsewhere->markers().value()->clear_marker({"held", "klock:held"}, "k", soon()));
+    EXPECT_FALSE(elsewhere->marks().value()->clear_mark({"held", "klock:held"}, "k", soon()));
     EXPECT_EQ(server().command({"DEL", "{klock:held}:once:k"}), "1");
     EXPECT_EQ(server().command({"EXISTS", "klock:held", "{klock:held}:requests"}), "1");
   }

@@ -255,7 +255,7 @@ TEST_F(RedisTransactionSession, CompletedWorkIsNotDoneAgain) {
     const auto attempt = once(*contend(*store, claim));
     ASSERT_TRUE(attempt);
     ASSERT_TRUE(std::holds_alternative<Completed>(*attempt));
-    EXPECT_EQ(std::get<Completed>(*attempt).marker.who.host, "alpha");
+    EXPECT_EQ(std::get<Completed>(*attempt).mark.who.host, "alpha");
   }
   EXPECT_EQ(immortal_keys(), "");
 }

@@ -36,9 +36,9 @@ TEST(RecordText, ADamagedEntryIsAnExclusiveHold) {
   }
 }
 
-TEST(RecordText, ADamagedHeaderOrMarkerIsEmpty) {
+TEST(RecordText, ADamagedHeaderOrMarkIsEmpty) {
   EXPECT_EQ(header_text(parse_header(R"({"fence":12)")), header_text({}));
-  EXPECT_EQ(marker_text(parse_marker("null")), marker_text({}));
+  EXPECT_EQ(mark_text(parse_mark("null")), mark_text({}));
 }
 
 TEST(RecordText, HugeTimesCanStillBeAdded) {

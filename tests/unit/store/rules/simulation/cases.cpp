@@ -129,7 +129,7 @@ INSTANTIATE_TEST_SUITE_P(
                     PlantedBug{"LateDeadline", Bug::deadline_from_reply, Law::exclusion, &World::start_duel},
                     PlantedBug{"FenceFromClock", Bug::fence_from_clock, Law::fence},
                     PlantedBug{"RestoredStaleHold", Bug::restores_any_hold, Law::fence},
-                    PlantedBug{"IgnoredMarker", Bug::ignores_marker, Law::once},
+                    PlantedBug{"IgnoredMark", Bug::ignores_mark, Law::once},
                     PlantedBug{"IgnoredQueue", Bug::ignores_queue, Law::order},
                     PlantedBug{"EndlessTurn", Bug::waits_for_the_dead, Law::progress}),
     [](const auto& tested) { return std::string(tested.param.name); });

@@ -46,7 +46,7 @@ Record MemoryStore::read(const rules::Query& query) const {
     for (const auto& [id, entry] : data_.entries) record.entries.push_back(*entry);
   for (const std::string& id : query.ids)
     if (const Entry* entry = find(id)) record.entries.push_back(*entry);
-  if (query.once && data_.markers.contains(*query.once)) record.marker = data_.markers.at(*query.once);
+  if (query.once && data_.marks.contains(*query.once)) record.mark = data_.marks.at(*query.once);
   if (bug_ != Bug::none) falsify(record);
   return record;
 }
@@ -54,7 +54,7 @@ Record MemoryStore::read(const rules::Query& query) const {
 void MemoryStore::falsify(Record& record) const {
   if (bug_ == Bug::fence_from_clock) record.header.fence = 0;
   if (bug_ == Bug::restores_any_hold) record.header.restorable = 0;
-  if (bug_ == Bug::ignores_marker) record.marker.reset();
+  if (bug_ == Bug::ignores_mark) record.mark.reset();
   for (Entry& entry : record.entries) {
     if (entry.state == State::waiting) {
       if (bug_ == Bug::ignores_queue) entry.passed = true;
@@ -125,11 +125,11 @@ void MemoryStore::replace(const Change& change) {
     entry->expires = put.expires;
     data_.entries[put.id] = std::move(entry);
   }
-  if (!change.marker) return;
-  rules::StoredMarker& marker = data_.markers[change.marker->key];
-  marker = rules::parse_marker(rules::marker_text(*change.marker));
-  marker.key = change.marker->key;
-  marker.expires = change.marker->expires;
+  if (!change.mark) return;
+  rules::StoredMark& mark = data_.marks[change.mark->key];
+  mark = rules::parse_mark(rules::mark_text(*change.mark));
+  mark.key = change.mark->key;
+  mark.expires = change.mark->expires;
 }
 
 void MemoryStore::crash() {

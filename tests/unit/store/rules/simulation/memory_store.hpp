@@ -22,7 +22,7 @@ enum class Bug {
   deadline_from_reply,
   fence_from_clock,
   restores_any_hold,
-  ignores_marker,
+  ignores_mark,
   ignores_queue,
   waits_for_the_dead
 };
@@ -56,7 +56,7 @@ class MemoryStore {
     rules::Header header;
     rules::Time priority_until{};
     std::map<std::string, std::shared_ptr<const rules::Entry>> entries;
-    std::map<std::string, rules::StoredMarker> markers;
+    std::map<std::string, rules::StoredMark> marks;
     std::size_t log_size = 0;
   };
 

@@ -115,7 +115,7 @@ void Referee::on_release(const Work& work, const HoldEnd& end, const Result<Rele
     report(Law::progress, work.id + " could not release");
   // After the deadline, a release whose reply was lost cannot tell its own success from an expiry.
   if (!is_done || scheduler_.now() >= work.deadline) return;
-  if (end.write_marker) done_[claim.once->key] = {scheduler_.now(), asked + without_drift(claim.once->keep)};
+  if (end.write_mark) done_[claim.once->key] = {scheduler_.now(), asked + without_drift(claim.once->keep)};
   // A hold that lasts for a joined run has no cooldown if that run dies.
   const rules::Entry* const entry = store_.find(client.entry);
   if (client.is_asked || (entry != nullptr && entry->state == rules::State::left)) return;

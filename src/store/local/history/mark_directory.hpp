@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The directory that has the files of markers, and their names.
+// The directory that has the files of marks, and their names.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -13,25 +13,25 @@
 
 namespace klock {
 
-// Unlike locks, markers must survive a reboot. For the default lock directory they are in the folder `once`
-// of the state directory (state_directory.hpp); a chosen lock directory holds its own markers. Errors:
+// Unlike locks, marks must survive a reboot. For the default lock directory they are in the folder `once`
+// of the state directory (state_directory.hpp); a chosen lock directory holds its own marks. Errors:
 // refused, system.
-class MarkerDirectory {
+class MarkDirectory {
  public:
   // Touches no file.
-  explicit MarkerDirectory(const StateDirectory& directory);
+  explicit MarkDirectory(const StateDirectory& directory);
 
-  const std::string& path() const { return path_; }  // empty: there is no directory for markers
+  const std::string& path() const { return path_; }  // empty: there is no directory for marks
   bool is_lock_directory() const { return is_lock_directory_; }
 
-  // The paths that a marker may have: one, or several in a sticky directory. `number` counts from 0.
+  // The paths that a mark may have: one, or several in a sticky directory. `number` counts from 0.
   Result<int> count_places() const;
   std::string place(const std::string& lock_key, const std::string& once_key, int number) const;
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
 
   std::string temporary_path() const;  // a template for mkostemp(3)
-  // Whether a file of this name may be a marker, or the temporary file of one.
-  static bool is_marker(std::string_view name);
+  // Whether a file of this name may be a mark, or the temporary file of one.
+  static bool is_mark(std::string_view name);
 
   // Creates the directory, unless it is a chosen lock directory.
   Status prepare() const;
@@ -42,7 +42,7 @@ class MarkerDirectory {
   void flush() const;
 
   // For the doctor: a warning if another user owns, or can write to, the state directory or its folder of
-  // markers. Returns nullopt for a chosen lock directory.
+  // marks. Returns nullopt for a chosen lock directory.
   std::optional<Finding> examine() const;
 
  private:

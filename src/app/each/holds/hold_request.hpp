@@ -8,19 +8,6 @@
 
 namespace klock {
 
-// What a hold with ConnectionUse::always_shared implements. Only a HoldRequest can use it.
-class Pipelined {
- public:
-  virtual ~Pipelined() = default;
-
- private:
-  friend class HoldRequest;
-  // These add the first try of Hold::check() or Hold::release() to the store's pipeline, and do not block.
-  // That call sends the pipeline if it is the first, and otherwise finds its answer.
-  virtual void queue_check(Hold::Extend extend) = 0;
-  virtual void queue_release(const HoldEnd& end) = 0;
-};
-
 // The parts belong to one store, and each is for another lock. Nothing happens before perform(), so the holds
 // and acquisitions must last until then. A store without a pipeline gets one part after the other.
 class HoldRequest {

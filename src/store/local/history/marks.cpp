@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/history/markers.hpp"
+#include "store/local/history/marks.hpp"
 
 #include "store/local/directory/cross_user_directory.hpp"
 #include "store/local/directory/incremental_gc.hpp"
 #include "store/local/directory/lock_directory.hpp"
-#include "store/local/history/marker_file.hpp"
+#include "store/local/history/mark_file.hpp"
 #include "util/clock.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/small_file.hpp"
@@ -19,7 +19,7 @@ namespace klock {
 namespace {
 
 // Renames the file `from` to the first of `places` that we may replace. Returns 0 or an errno.
-int move_marker(const std::string& from, const std::vector<std::string>& places) {
+int move_mark(const std::string& from, const std::vector<std::string>& places) {
   for (const std::string& place : places) {
     if (rename(from.c_str(), place.c_str()) == 0) return 0;
     if (errno != EPERM) break;
@@ -29,91 +29,90 @@ int move_marker(const std::string& from, const std::vector<std::string>& places)
 
 }  // namespace
 
-Result<std::optional<Marker>> Markers::find_at(const std::string& path, const std::string& once_key) const {
-  KLOCK_TRY(entry, read_marker_file(path, MarkerDetail::full, directory_.is_lock_directory()));
+Result<std::optional<Mark>> Marks::find_at(const std::string& path, const std::string& once_key) const {
+  KLOCK_TRY(entry, read_mark_file(path, MarkDetail::full, directory_.is_lock_directory()));
   const std::int64_t now = wall_ms();
   if (!entry || !entry->counts_at(now)) return std::nullopt;
-  if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
-  entry->marker->until_wall_ms = entry->until_ms;
-  entry->marker->expires_in = Milliseconds(entry->until_ms - now);
-  return std::move(entry->marker);
+  if (!entry->is_json) return Mark{once_key, {}, 0, std::nullopt};
+  entry->mark->until_wall_ms = entry->until_ms;
+  entry->mark->expires_in = Milliseconds(entry->until_ms - now);
+  return std::move(entry->mark);
 }
 
-Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const std::string& once_key) const {
+Result<std::optional<Mark>> Marks::find(const std::string& lock_key, const std::string& once_key) const {
   KLOCK_TRY(paths, directory_.places(lock_key, once_key));
   for (const std::string& path : paths)
     if (auto found = find_at(path, once_key); !found || *found) return found;
   return std::nullopt;
 }
 
-Result<BriefMarkers> Markers::read(const std::vector<MarkerName>& markers) const {
-  KLOCK_TRY(count, markers.empty() ? 0 : directory_.count_places());
-  BriefMarkers marked(markers.size());
-  for (std::size_t i = 0; i < markers.size(); ++i)
+Result<BriefMarks> Marks::read(const std::vector<MarkName>& marks) const {
+  KLOCK_TRY(count, marks.empty() ? 0 : directory_.count_places());
+  BriefMarks marked(marks.size());
+  for (std::size_t i = 0; i < marks.size(); ++i)
     for (int number = 0; number < count && !marked[i]; ++number) {
-      const auto& [lock, key] = markers[i];
-      KLOCK_TRY(entry, read_marker_file(directory_.place(lock.key, key, number), MarkerDetail::none,
-                                        directory_.is_lock_directory()));
+      const auto& [lock, key] = marks[i];
+      KLOCK_TRY(entry, read_mark_file(directory_.place(lock.key, key, number), MarkDetail::none,
+                                      directory_.is_lock_directory()));
       if (entry && entry->counts_at(wall_ms())) marked[i] = std::move(entry->brief);
     }
   return marked;
 }
 
 // Every run asks. put() fills the places in order, and an unused first place ends the search.
-std::optional<Pause> Markers::pause_of(const std::string& lock_key) const {
+std::optional<Pause> Marks::pause_of(const std::string& lock_key) const {
   if (directory_.path().empty() || access(directory_.place(lock_key, k_pause_key, 0).c_str(), F_OK) != 0)
     return std::nullopt;
   return find(lock_key, k_pause_key).value_or(std::nullopt);
 }
 
-void Markers::copy_from(const Markers& source) const {
+void Marks::copy_from(const Marks& source) const {
   for (const std::string& name :
        names_in(Fd(open(source.directory_.path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)))) {
-    const std::string text = read_small_file(source.directory_.path() + '/' + name, k_largest_marker);
+    const std::string text = read_small_file(source.directory_.path() + '/' + name, k_largest_mark);
     if (text.empty() || !directory_.prepare()) continue;
     const std::string path = directory_.path() + '/' + name;
     const Fd file(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    // A part of a marker would count for ever.
-    if (file && fill_marker(file, text, {}, {}) != 0) unlink(path.c_str());
+    // A part of a mark would count for ever.
+    if (file && fill_mark(file, text, {}, {}) != 0) unlink(path.c_str());
   }
 }
 
-// The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
-Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                    const std::string& note, bool in_series) const {
+// The mark is written to a temporary file and then renamed, so a crash never leaves half a mark.
+Status Marks::put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
+                  const std::string& note, bool is_item) const {
   KLOCK_TRY(paths, directory_.places(lock_key, once.key));
   KLOCK_CHECK(directory_.prepare());
-  collect_garbage(in_series);
-  // In a chosen lock directory all may read the marker, as users who share the locks must see which work is
-  // done. In the state directory the marker is private, as it reveals as much as the log.
+  collect_garbage(is_item);
+  // In a chosen lock directory all may read the mark, as users who share the locks must see which work is
+  // done. In the state directory the mark is private, as it reveals as much as the log.
   const Access access =
       directory_.is_lock_directory() ? Access{0644, access_in(directory_.path()).owner} : Access{};
   std::string temporary = directory_.temporary_path();
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the mark", paths.front(), errno);
-  int error = fill_marker(file, marker_text(lock_key, once, who, note, wall_ms()), access,
-                          directory_.is_lock_directory() ? once.keep : Duration(), in_series);
-  if (error == 0) error = move_marker(temporary, paths);
+  int error = fill_mark(file, mark_text(lock_key, once, who, note, wall_ms()), access,
+                        directory_.is_lock_directory() ? once.keep : Duration(), is_item);
+  if (error == 0) error = move_mark(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
     return path_failure("cannot write the mark", paths.front(), error);
   }
-  if (!in_series) directory_.flush();
+  if (!is_item) directory_.flush();
   return {};
 }
 
-// The file is changed in place, as a rename could bring back a marker that was cleared meanwhile. A reader
-// that meets half a change sees a damaged marker, which counts too.
-Status Markers::extend_at(const std::string& path, Duration keep) const {
+// The file is changed in place, as a rename could bring back a mark that was cleared meanwhile. A reader
+// that meets half a change sees a damaged mark, which counts too.
+Status Marks::extend_at(const std::string& path, Duration keep) const {
   const Fd file(open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!file)
     return errno == ENOENT || errno == EACCES ? Status()
                                               : path_failure("cannot extend the mark", path, errno);
-  KLOCK_TRY(entry, read_marker_file(path, MarkerDetail::full, directory_.is_lock_directory()));
-  if (!entry || !entry->is_json || !entry->counts_at(wall_ms()) || entry->marker->is_fixed) return {};
-  const Marker& old = *entry->marker;
-  const std::string text =
-      marker_text(entry->lock_key, {old.key, keep}, old.who, old.note, old.since_wall_ms);
+  KLOCK_TRY(entry, read_mark_file(path, MarkDetail::full, directory_.is_lock_directory()));
+  if (!entry || !entry->is_json || !entry->counts_at(wall_ms()) || entry->mark->is_fixed) return {};
+  const Mark& old = *entry->mark;
+  const std::string text = mark_text(entry->lock_key, {old.key, keep}, old.who, old.note, old.since_wall_ms);
   const NoFileLimitSignal quiet;
   const auto size = static_cast<ssize_t>(text.size());
   if (write(file.get(), text.data(), text.size()) != size || ftruncate(file.get(), size) != 0)
@@ -122,20 +121,20 @@ Status Markers::extend_at(const std::string& path, Duration keep) const {
   return {};
 }
 
-Status Markers::extend(const std::vector<MarkerName>& markers, Duration keep) const {
+Status Marks::extend(const std::vector<MarkName>& marks, Duration keep) const {
   KLOCK_TRY(count, directory_.count_places());
-  for (const auto& [lock, key] : markers)
+  for (const auto& [lock, key] : marks)
     for (int number = 0; number < count; ++number) {
       const std::string path = directory_.place(lock.key, key, number);
-      KLOCK_TRY(entry, read_marker_file(path, MarkerDetail::none, directory_.is_lock_directory()));
+      KLOCK_TRY(entry, read_mark_file(path, MarkDetail::none, directory_.is_lock_directory()));
       if (!entry || !entry->counts_at(wall_ms())) continue;
-      if (Milliseconds(entry->until_ms - wall_ms()) < k_marker_due) KLOCK_CHECK(extend_at(path, keep));
+      if (Milliseconds(entry->until_ms - wall_ms()) < k_mark_due) KLOCK_CHECK(extend_at(path, keep));
       break;
     }
   return {};
 }
 
-Result<bool> Markers::clear(const std::string& lock_key, const std::string& once_key) const {
+Result<bool> Marks::clear(const std::string& lock_key, const std::string& once_key) const {
   KLOCK_TRY(paths, directory_.places(lock_key, once_key));
   bool any = false;
   for (const std::string& path : paths) {
@@ -148,16 +147,16 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
   return any;
 }
 
-void Markers::collect_garbage(bool in_series) const {
+void Marks::collect_garbage(bool is_item) const {
   const auto remove_if_expired = [&](const std::string& name) {
     const std::string file = directory_.path() + "/" + name;
-    const auto entry = read_marker_file(file, MarkerDetail::none, true).value_or(std::nullopt);
-    if (!entry || !entry->marker) return false;
+    const auto entry = read_mark_file(file, MarkDetail::none, true).value_or(std::nullopt);
+    if (!entry || !entry->mark) return false;
     // pause_of() finds a later place only through the first.
-    if (entry->marker->key == k_pause_key && pause_of(entry->lock_key)) return false;
+    if (entry->mark->key == k_pause_key && pause_of(entry->lock_key)) return false;
     return entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
   };
-  collect_some_garbage(directory_.path(), MarkerDirectory::is_marker, remove_if_expired, in_series);
+  collect_some_garbage(directory_.path(), MarkDirectory::is_mark, remove_if_expired, is_item);
 }
 
 }  // namespace klock

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/history/marker_file.hpp"
+#include "store/local/history/mark_file.hpp"
 
 #include "lease/stored_json.hpp"
 #include "store/local/directory/lock_directory.hpp"
@@ -16,11 +16,11 @@
 
 namespace klock {
 
-Result<std::optional<MarkerFile>> read_marker_file(const std::string& path, MarkerDetail detail,
-                                                   bool trusts_anybody) {
+Result<std::optional<MarkFile>> read_mark_file(const std::string& path, MarkDetail detail,
+                                               bool trusts_anybody) {
   const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!fd && errno == ENOENT) return std::nullopt;
-  std::array<char, k_largest_marker> text;
+  std::array<char, k_largest_mark> text;
   struct stat info {};
   const bool is_open = fd && (trusts_anybody || fstat(fd.get(), &info) == 0);
   const ssize_t got = is_open ? read(fd.get(), text.data(), text.size()) : -1;
@@ -28,20 +28,20 @@ Result<std::optional<MarkerFile>> read_marker_file(const std::string& path, Mark
   const bool trusted = trusts_anybody || is_trusted(info);
   const std::string_view json(text.data(), static_cast<std::size_t>(got));
   const auto until_ms = leading_number<std::int64_t>(quick_member(json, "until_ms"));
-  if (detail == MarkerDetail::none && until_ms > wall_ms())
-    return MarkerFile{until_ms, true, trusted, brief_marker(json)};
+  if (detail == MarkDetail::none && until_ms > wall_ms())
+    return MarkFile{until_ms, true, trusted, brief_mark(json)};
   const StoredJson object(json);
-  return MarkerFile{object.number("until_ms"),
-                    object.is_object(),
-                    trusted,
-                    brief_marker(json),
-                    Marker{object.text("key"), object.person(), object.number("since_ms"), std::nullopt, 0,
-                           object.flag("fixed"), object.text("note")},
-                    object.text("lock")};
+  return MarkFile{object.number("until_ms"),
+                  object.is_object(),
+                  trusted,
+                  brief_mark(json),
+                  Mark{object.text("key"), object.person(), object.number("since_ms"), std::nullopt, 0,
+                       object.flag("fixed"), object.text("note")},
+                  object.text("lock")};
 }
 
-std::string marker_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                        const std::string& note, std::int64_t since_ms) {
+std::string mark_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
+                      const std::string& note, std::int64_t since_ms) {
   JsonWriter json;
   json.add("lock", lock_key, 1200);
   json.add("key", once.key, 1200);
@@ -54,16 +54,15 @@ std::string marker_text(const std::string& lock_key, const Once& once, const Pro
   return json.text() + "\n";
 }
 
-int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep,
-                bool in_series) {
+int fill_mark(const Fd& file, const std::string& text, const Access& access, Duration keep, bool is_item) {
   if (fchmod(file.get(), access.mode) != 0) return errno;
   access.hand_over(file.get());
   const NoFileLimitSignal quiet;
   const ssize_t put = write(file.get(), text.data(), text.size());
   if (put != static_cast<ssize_t>(text.size())) return put < 0 ? errno : ENOSPC;
   if (keep > Duration::zero()) date_file(file.get(), date_after(keep));
-  if (!in_series) return fsync(file.get()) == 0 ? 0 : errno;
-  // The flush of the directory waits for a write that has begun. A marker without its text counts too.
+  if (!is_item) return fsync(file.get()) == 0 ? 0 : errno;
+  // The flush of the directory waits for a write that has begun. A mark without its text counts too.
   sync_file_range(file.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
   return 0;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The schedules of several calls of one batch, in virtual time, around a store that is a round trip away.
+// The schedules of several invocations of one batch, in virtual time, around a store that is a round trip
+// away.
 #include "support/simulated_batch.hpp"
 
 #include <gtest/gtest.h>
@@ -20,7 +21,7 @@ std::size_t longest_delay(const SimulatedBatch& batch) {
   return longest;
 }
 
-TEST(SeveralCalls, EachLongItemIsDoneOnceNearItsPlaceAndAfterFewLostRaces) {
+TEST(SeveralInvocations, EachLongItemIsDoneOnceNearItsPlaceAndAfterFewLostRaces) {
   const Milliseconds far(100), second(1001);
   for (const BatchPlan& plan :
        {BatchPlan{400, 2, {1}, far, second}, BatchPlan{400, 4, {2}, far, second},
@@ -28,31 +29,31 @@ TEST(SeveralCalls, EachLongItemIsDoneOnceNearItsPlaceAndAfterFewLostRaces) {
         BatchPlan{400, 20, {4}, far, second, 30 * second}})
     for (unsigned seed = 0; seed < 5; ++seed) {
       SCOPED_TRACE(testing::Message()
-                   << plan.calls << " calls, -P " << plan.limits.parallel << ", seed " << seed);
+                   << plan.invocations << " calls, -P " << plan.limits.parallel << ", seed " << seed);
       const SimulatedBatch batch(plan, seed);
       EXPECT_EQ(batch.starts.size(), plan.items);
       EXPECT_LE(batch.lost_races, 2 * plan.items);
-      EXPECT_LE(longest_delay(batch), 3 * plan.calls * plan.limits.parallel);
+      EXPECT_LE(longest_delay(batch), 3 * plan.invocations * plan.limits.parallel);
     }
 }
 
-TEST(SeveralCalls, TwentyCallsFarFromTheStoreAreFifteenTimesAsFastAsOne) {
-  const auto seconds_of = [](std::size_t calls) {
-    return SimulatedBatch({2000, calls, {}, Milliseconds(100), Milliseconds(200)}, 1).seconds();
+TEST(SeveralInvocations, TwentyInvocationsFarFromTheStoreAreFifteenTimesAsFastAsOne) {
+  const auto seconds_of = [](std::size_t invocations) {
+    return SimulatedBatch({2000, invocations, {}, Milliseconds(100), Milliseconds(200)}, 1).seconds();
   };
   EXPECT_LT(15 * seconds_of(20), seconds_of(1));
 }
 
-TEST(SeveralCalls, HostsOfDifferentSpeedsShareTheItemsByTheirSpeed) {
+TEST(SeveralInvocations, HostsOfDifferentSpeedsShareTheItemsByTheirSpeed) {
   for (const int ms : {1, 20, 400}) {
     BatchPlan plan{static_cast<std::size_t>(ms == 1 ? 30'000 : 3000), 3, {2}, Milliseconds(2)};
-    plan.time_of = [ms](std::size_t call, std::size_t) { return Milliseconds(ms << (2 * call)); };
+    plan.time_of = [ms](std::size_t invocation, std::size_t) { return Milliseconds(ms << (2 * invocation)); };
     const double ideal = static_cast<double>(plan.items) * ms / 1000 / 2 / (1 + 1.0 / 4 + 1.0 / 16);
     EXPECT_LT(SimulatedBatch(plan, 1).seconds(), 1.15 * ideal) << ms << " ms";
   }
 }
 
-TEST(SeveralCalls, ALongItemKeepsNoItemFromAnotherCall) {
+TEST(SeveralInvocations, ALongItemKeepsNoItemFromAnotherInvocation) {
   BatchPlan plan{3000, 2, {}, Milliseconds(20), Milliseconds(1)};
   plan.time_of = [](std::size_t, std::size_t item) {
     return item == 700 ? std::optional(std::chrono::seconds(30)) : std::nullopt;
@@ -62,9 +63,9 @@ TEST(SeveralCalls, ALongItemKeepsNoItemFromAnotherCall) {
   EXPECT_EQ(batch.done_by(Instant(std::chrono::seconds(8))), plan.items - 1);
 }
 
-TEST(SeveralCalls, CallsThatMayNotCountEachOtherKeepTheOrder) {
+TEST(SeveralInvocations, InvocationsThatMayNotCountEachOtherKeepTheOrder) {
   const SimulatedBatch batch({.items = 400,
-                              .calls = 4,
+                              .invocations = 4,
                               .round_trip = Milliseconds(100),
                               .shortest = std::chrono::seconds(2),
                               .may_count = false},

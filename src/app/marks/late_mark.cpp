@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/marks/late_marker.hpp"
+#include "app/marks/late_mark.hpp"
 
 #include "app/holds/held_locks.hpp"
 
@@ -8,8 +8,8 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_marker_try = std::chrono::seconds(5);
-constexpr Duration k_time_for_marker = std::chrono::seconds(5);
+constexpr Duration k_mark_try = std::chrono::seconds(5);
+constexpr Duration k_time_for_mark = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -18,15 +18,15 @@ Error missing_mark(const std::string& why, const std::string& command) {
           "so that the work is not repeated, set the mark with: " + command};
 }
 
-Status await_late_marker(LockStore& store, const Claim& claim, Instant limit, Instant deadline,
-                         Interrupt interrupt) {
+Status await_late_mark(LockStore& store, const Claim& claim, Instant limit, Instant deadline,
+                       Interrupt interrupt) {
   // A user who may not inspect the lock waits in any case.
   const auto state = store.inspect(claim.lock, deadline, interrupt);
   if (!state && is_transient(state.error().kind)) return Unexpected(state.error());
   const bool may_be_ours = !state || std::ranges::count(state->holders, claim.token.id(), &Holder::id) > 0;
-  if (!may_be_ours && !state->holders.empty() && state->holders.front().expires_in > k_time_for_marker)
+  if (!may_be_ours && !state->holders.empty() && state->holders.front().expires_in > k_time_for_mark)
     return {};
-  const Instant end = std::min(limit, BootClock::now() + k_time_for_marker);
+  const Instant end = std::min(limit, BootClock::now() + k_time_for_mark);
   // A grant that we have not claimed has no fence, and no lease to renew.
   const auto is_our_lease = [&](const Holder& holder) {
     return holder.id == claim.token.id() && holder.fence != 0;
@@ -39,11 +39,11 @@ Status await_late_marker(LockStore& store, const Claim& claim, Instant limit, In
   granted.stop_renewing();
   if (!may_be_ours || claim.once->replaces || is_raised(interrupt)) return {};
   // A server that was frozen has granted an attempt of ours from the outage, and a holder looks for no
-  // marker.
-  KLOCK_TRY(markers, store.markers());
-  const Instant until = BootClock::now() + k_marker_try;
-  KLOCK_TRY(marker, markers->marker(claim.lock, claim.once->key, until));
-  if (marker)
+  // mark.
+  KLOCK_TRY(marks, store.marks());
+  const Instant until = BootClock::now() + k_mark_try;
+  KLOCK_TRY(mark, marks->mark(claim.lock, claim.once->key, until));
+  if (mark)
     KLOCK_CHECK(
         store.attach(claim)->release({EventKind::gave_up, "the work was done meanwhile"}, until, interrupt));
   return {};

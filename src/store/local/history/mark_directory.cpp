@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/history/marker_directory.hpp"
+#include "store/local/history/mark_directory.hpp"
 
 #include "store/local/directory/access.hpp"
 #include "store/local/directory/lock_directory.hpp"
@@ -18,37 +18,36 @@ namespace klock {
 namespace {
 
 // The advice if the state directory is another user's, usually because sudo has kept the caller's HOME. It
-// does not suggest removing the directory, which would destroy that user's markers.
+// does not suggest removing the directory, which would destroy that user's marks.
 constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
 
-constexpr std::string_view k_marker_suffix = ".once";
-constexpr char k_temporary_marker_prefix[] = ".mark-";
+constexpr std::string_view k_mark_suffix = ".once";
+constexpr char k_temporary_mark_prefix[] = ".mark-";
 constexpr int k_sticky_places = 64;
 
 }  // namespace
 
-MarkerDirectory::MarkerDirectory(const StateDirectory& directory)
+MarkDirectory::MarkDirectory(const StateDirectory& directory)
     : state_directory_(directory.path), path_(directory.path), is_lock_directory_(directory.is_chosen) {
   if (!is_lock_directory_ && !path_.empty()) path_ += "/once";
 }
 
-std::string MarkerDirectory::place(const std::string& lock_key, const std::string& once_key,
-                                   int number) const {
+std::string MarkDirectory::place(const std::string& lock_key, const std::string& once_key, int number) const {
   const std::string both = lock_key + '\n' + once_key;  // no lock name contains a newline
   std::string name = lock_file_name(number == 0 ? both : both + '\n' + std::to_string(number));
   name.resize(name.rfind('.'));
-  return path_ + "/" + name.append(k_marker_suffix);
+  return path_ + "/" + name.append(k_mark_suffix);
 }
 
-// In a sticky directory nobody can replace another user's marker, not even an expired one.
-Result<int> MarkerDirectory::count_places() const {
+// In a sticky directory nobody can replace another user's mark, not even an expired one.
+Result<int> MarkDirectory::count_places() const {
   if (path_.empty()) return no_state_directory();
   struct stat info {};
   return stat(path_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0 ? k_sticky_places : 1;
 }
 
-Result<std::vector<std::string>> MarkerDirectory::places(const std::string& lock_key,
-                                                         const std::string& once_key) const {
+Result<std::vector<std::string>> MarkDirectory::places(const std::string& lock_key,
+                                                       const std::string& once_key) const {
   KLOCK_TRY(count, count_places());
   std::vector<std::string> paths;
   for (int number = 0; number < count; ++number) paths.push_back(place(lock_key, once_key, number));
@@ -56,17 +55,17 @@ Result<std::vector<std::string>> MarkerDirectory::places(const std::string& lock
 }
 
 // The writer of a temporary file may have been killed.
-bool MarkerDirectory::is_marker(std::string_view name) {
-  return name.starts_with(k_temporary_marker_prefix) ||
-         (name.ends_with(k_marker_suffix) && name.find_first_of("%~") != std::string_view::npos);
+bool MarkDirectory::is_mark(std::string_view name) {
+  return name.starts_with(k_temporary_mark_prefix) ||
+         (name.ends_with(k_mark_suffix) && name.find_first_of("%~") != std::string_view::npos);
 }
 
-std::string MarkerDirectory::temporary_path() const {
-  return path_ + "/" + k_temporary_marker_prefix + "XXXXXX";
+std::string MarkDirectory::temporary_path() const {
+  return path_ + "/" + k_temporary_mark_prefix + "XXXXXX";
 }
 
 // The one byte finds a full disk. Nothing is flushed, since that would slow down a short batch.
-Status MarkerDirectory::try_writing() const {
+Status MarkDirectory::try_writing() const {
   KLOCK_CHECK(places({}, {}));
   KLOCK_CHECK(prepare());
   std::string temporary = temporary_path();
@@ -78,23 +77,23 @@ Status MarkerDirectory::try_writing() const {
 }
 
 // The new directory is private, because the file names reveal lock names and keys.
-Status MarkerDirectory::prepare() const {
+Status MarkDirectory::prepare() const {
   if (is_lock_directory_) return {};
   struct stat info {};
   if (!make_private_directories(state_directory_) || !make_directory(path_, 0700) ||
       lstat(path_.c_str(), &info) != 0)
-    return path_failure("cannot create the directory of markers", path_, errno);
+    return path_failure("cannot create the directory of marks", path_, errno);
   if (!is_trusted(info))
     return failure(ErrorKind::refused, path_ + " belongs to another user", k_not_our_home);
   return {};
 }
 
-void MarkerDirectory::flush() const {
+void MarkDirectory::flush() const {
   const Fd above(open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (above) fsync(above.get());
 }
 
-std::optional<Finding> MarkerDirectory::examine() const {
+std::optional<Finding> MarkDirectory::examine() const {
   if (is_lock_directory_) return std::nullopt;
   for (const std::string& path : {state_directory_, path_}) {
     struct stat info {};

@@ -59,7 +59,7 @@ void BlockingEndings::run_until(HoldEnding::Step step) {
     Duration share = k_first_turn;
     for (Entry& entry : entries_)
       if (!is_lost(entry.ending))
-        share = std::min(share, (entry.ending.next(now).until - now) / std::ssize(entries_) * 2 / 3);
+        share = std::min(share, (entry.ending.next(now).until - now) / (std::ssize(entries_) + 1));
     time = time ? std::min(2 * *time, k_longest_turn) : std::max(share, k_shortest_turn);
     Instant due = k_never;
     for (Entry& entry : entries_) {

@@ -30,9 +30,11 @@ Expected<PipedChild, int> PipedChild::start(const std::function<int(int pipe, pi
 
 Expected<PipedChild, int> PipedChild::fork(const std::function<int(int pipe)>& work) {
   return start([&](int pipe, pid_t& pid) {
+    // Under a sanitizer, the child would wait for ever if another thread had the allocator's lock.
+    const std::vector<int> kept{pipe};
     pid = ::fork();
     if (pid != 0) return pid < 0 ? errno : 0;
-    close_all_but({pipe});
+    close_all_but(kept);
     detach_stdio(pipe);
     _exit(work(pipe));
   });

@@ -166,9 +166,10 @@ def test_marks_of_a_user_are_as_private_as_the_log(make_klock, as_nobody):
 def test_the_temporary_file_of_a_killed_writer_is_removed_when_its_mark_expires(on_local, local_directory):
     foreign = local_directory / ".mark-backup"
     foreign.write_text("not klock's")
-    killed = on_local.start_program("strace", "-o", "/dev/null", "-e", "inject=fsync:signal=KILL",
+    killed = on_local.start_program("strace", "-f", "-o", "/dev/null", "-e", "inject=fsync:signal=KILL",
                                     on_local.path, "run", "--once", "today", "--once-ttl", f"{SLOW}s", "n", "true")
-    assert killed.wait() != 0 and len(list(local_directory.glob(".mark-*"))) == 2
+    # klock leaves one file, and its guard, which then tries to set the mark, another.
+    assert killed.wait() != 0 and len(list(local_directory.glob(".mark-*"))) == 3
 
     def is_removed_by_a_new_mark():
         assert run_once(on_local, key="other").out == "ran\n" and on_local.run("once", "clear", "n", "other").status == 0

@@ -44,7 +44,7 @@ klock_module(store/rules klock_lease)
 klock_module(store/postgres klock_store_rules klock_jobs klock_net PkgConfig::libpq)
 klock_module(store klock_store_local klock_store_redis klock_store_redlock klock_store_postgres)
 klock_module(journal klock_lease)
-klock_module(app klock_store klock_flock klock_supervise klock_output klock_journal)
+klock_module(app klock_store klock_flock klock_supervise klock_output klock_journal PkgConfig::libxxhash)
 klock_module(commands klock_app)
 klock_module(cli klock_commands)
 

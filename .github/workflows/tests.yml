@@ -74,7 +74,7 @@ jobs:
         run: >-
           dnf -y install gcc-c++ cmake make pkgconf-pkg-config cli11-devel hiredis-devel
           json-devel libmd-devel libpq-devel openssl-devel tomlplusplus-devel
-          utf8proc-devel gawk lowdown
+          utf8proc-devel xxhash-devel gawk lowdown
       - uses: actions/checkout@v7
       - run: packaging/quickstart
       - run: cmake -B build && cmake --build build --parallel "$(nproc)" && ctest --test-dir build && cmake --install build

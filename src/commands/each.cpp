@@ -6,6 +6,8 @@
 #include "app/each/processes/invocation_guard.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
+#include "app/jobs/job_owner.hpp"
+#include "app/marks/emptied_output.hpp"
 #include "app/marks/other_marks.hpp"
 #include "app/reports/reporter.hpp"
 #include "app/run/run.hpp"
@@ -21,10 +23,12 @@
 namespace klock {
 namespace {
 
-void plan_invocation(Plan& plan) {
+void plan_invocation(Plan& plan, const EachRequest& request) {
   plan.missing.reset();
   Claim& claim = plan.claims.front();
   claim.who.is_reader = claim.job->is_reader = false;
+  claim.who.has_result = !is_preview(request);
+  if (is_preview(request)) claim.job->expect.reset();  // it could never be met
   claim.job->is_invocation = true;
   claim.connection = ConnectionUse::always_shared;
   plan.is_invocation = true;
@@ -94,29 +98,24 @@ void settle_left_items(Run& run, const InvocationState& state) {
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
 }
 
-Status invocation_steps(Run& run, Batch& batch) {
-  const KeptConnection connection(*run.context().store);
-  KLOCK_TRY(can_start, plan_run(run, plan_invocation));
-  if (!can_start || !prepare_output_dir(run, batch)) return {};
-  KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
-  plan_invocation_guard(run, batch, *guards);
-  KLOCK_TRY(acquired, acquire_locks(run));
-  if (!acquired) return {};
+// Precondition: the invocation holds NAME.
+Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
   begin_invocation(run);
-  guards->fork_first();
+  guards.fork_first();
   InvocationState state;
   const auto present_report = [&, invocation = report_of_invocation(run)] {
     return state.complete(invocation, batch);
   };
-  Reporter reporter(run.context(), batch.names.batch(), present_report);
-  auto dispatched = dispatch_items(run, batch, *guards, state);
+  Reporter reporter(run.context(), batch.names.batch(), present_report, !batch.is_preview);
+  auto dispatched = dispatch_items(run, batch, guards, state);
   if (!dispatched) run.locks->give_up(dispatched.error().what);
   KLOCK_TRY(end, std::move(dispatched));
   Work work{std::move(end.outcome)};
   work.output = state.stored_text(run.request.name);
 
   // An invocation that leaves items to others has no result.
-  work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state.has_result();
+  work.has_result =
+      work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state.has_result() && !batch.is_preview;
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
   end_invocation(run, work, batch, reporter, present_report());
   settle_left_items(run, state);
@@ -127,6 +126,19 @@ Status invocation_steps(Run& run, Batch& batch) {
   return {};
 }
 
+Status invocation_steps(Run& run, Batch& batch) {
+  const KeptConnection connection(*run.context().store);
+  KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) { plan_invocation(plan, batch.request); }));
+  if (!can_start || !prepare_output_dir(run, batch)) return {};
+  KLOCK_TRY(marks, run.context().store->marks());
+  KLOCK_TRY(of_this_host, marks->exclude_other_hosts({batch.names.batch(), batch.key}));
+  KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
+  plan_invocation_guard(run, batch, *guards);
+  KLOCK_TRY(acquired, acquire_locks(run, {.descriptor = of_this_host.get()}));
+  if (!acquired) return {};
+  return work_under_name(run, batch, *guards);
+}
+
 // Monitoring must not take a batch for healthy whose list is refused every night.
 Result<ExitResult> record_refused_list(const EachRequest& request, const Context& context,
                                        const Error& error) {
@@ -135,7 +147,7 @@ Result<ExitResult> record_refused_list(const EachRequest& request, const Context
   const RunOutcome outcome = perform_run(request, context, signals, [&](Run& run) -> Status {
     run.outcome.failed(error, context.fail(request.name, error));
     KLOCK_TRY(plan, make_plan(request, context));
-    plan_invocation(run.plan = std::move(plan));
+    plan_invocation(run.plan = std::move(plan), request);
     record_failed_start(run);
     return {};
   });
@@ -143,8 +155,10 @@ Result<ExitResult> record_refused_list(const EachRequest& request, const Context
 }
 
 // The refusals that need no list.
-Status check_work(const EachRequest& request, const Context& context) {
+Status check_work(const EachRequest& request, const Context& context, const LockName& batch) {
+  KLOCK_CHECK(check_job_owner(context, request, batch.name, batch));
   if (request.clear) return {};
+  if (!request.dry_run && !request.output_dir) KLOCK_CHECK(check_standard_output(request));
   if (request.shell_command) KLOCK_CHECK(marking_shell_command(*request.shell_command));
   return check_earlier_number(context);
 }
@@ -161,7 +175,7 @@ Result<ExitResult> perform_invocation(const EachRequest& request, const Context&
     return drain_invocations(*request.drain, context, names.batch()).transform([](int status) {
       return ExitResult{status};
     });
-  KLOCK_CHECK(check_work(request, context));
+  KLOCK_CHECK(check_work(request, context, names.batch()));
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   const auto list = read_list(STDIN_FILENO, request.null, [&] {
     if (speaks_to_terminal(context.say))

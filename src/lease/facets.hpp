@@ -8,6 +8,7 @@
 #include "lease/event.hpp"
 #include "lease/lock_state.hpp"
 #include "lease/statistics.hpp"
+#include "util/fd.hpp"
 #include "util/interrupt.hpp"
 #include "util/result.hpp"
 
@@ -31,7 +32,7 @@ struct MarkName {
 // The mark of Claim::once.
 struct NewMark {
   const Claim& claim;
-  std::string note = {};
+  MarkNote note = {};
 };
 
 using BriefMarks = std::vector<std::optional<BriefMark>>;  // nullopt: there is no such mark
@@ -50,6 +51,11 @@ class MarkStore {
 
   // Checks that a mark can be written, where a hold does not prove that. Errors: refused, system.
   virtual Status prepare_marks() { return {}; }
+  // For a store whose marks may reach further than its locks. Keeps the hosts that share only the marks from
+  // running `batch` under its key, for as long as the result or a copy of it is open. It is not open if that
+  // is needless or impossible. Blocks for as long as the file system does. Errors: config, if such a host
+  // runs it.
+  virtual Result<Fd> exclude_other_hosts(const MarkName& /*batch*/) { return Fd(); }
   // Writes those of `marks` that do not exist, without a hold. A server gets one request for all. After an
   // error, some may be written.
   virtual Status add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) = 0;

@@ -68,7 +68,7 @@ struct HoldEnd {
   bool succeeded = false;   // whether the statistics count a started command as a success or a failure
   bool write_mark = false;  // marks Claim::once as completed in the same step, if the hold is still ours
   bool found_done = false;  // the check of --unless has found the work done: a success of the job
-  std::string note = {};    // for that mark; see Mark::note
+  MarkNote note = {};       // for that mark
   bool is_quiet = false;    // for Claim::is_item: the log gets nothing, unless the release was forced
 };
 

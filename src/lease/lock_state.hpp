@@ -75,6 +75,20 @@ constexpr const char* occupancy_name(Occupancy occupancy) {
   return "";
 }
 
+// What a mark tells of its work. Any member may be empty, and a store interprets none;
+// app/marks/mark_match.hpp does. All but `job` have only ASCII letters, digits, spaces and `@ . -`.
+struct MarkNote {
+  // For an item that is a file: its version before the command, a space, and then its size after the command,
+  // or "gone", or nothing if neither is known.
+  std::string file = {};
+  std::string mtime = {}, digest = {};  // of the file that has that size
+  bool has_grown = false;               // during the command, so the note is about the file before
+  std::string job = {};                 // of --job
+  std::string work = {};                // with `job`: a digest of the program's name or the string of -c
+
+  bool operator==(const MarkNote&) const = default;
+};
+
 // Records that once-only work was completed (Once).
 struct Mark {
   std::string key;
@@ -83,14 +97,14 @@ struct Mark {
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
   std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
   bool is_fixed = false;                   // see Once::is_fixed
-  std::string note = {};                   // of the work, in ASCII letters, digits, spaces and `@ . -`
+  MarkNote note = {};
   bool binds_all_users = false;  // of a pause in the default store: it is root's, and we are another user
 };
 
 // The parts of a Mark that are quick to read.
 struct BriefMark {
   std::int64_t since_wall_ms = 0;
-  std::string note = {};
+  MarkNote note = {};  // without `job` and `work`
 };
 
 // A mark is extended once less than this is left. So a job that finds it every minute writes once a day.

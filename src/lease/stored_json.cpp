@@ -109,6 +109,10 @@ StopRequest StoredJson::stop_request(const std::string& prefix) const {
   return request;
 }
 
+MarkNote StoredJson::note() const {
+  return {text("note"), text("mtime"), text("digest"), flag("grown"), text("job"), text("work")};
+}
+
 // Within a string each quote has a backslash, so the search finds only members.
 std::string_view quick_member(std::string_view json, std::string_view member) {
   for (std::size_t at = json.find(member, 1); at != json.npos; at = json.find(member, at + 1)) {
@@ -121,8 +125,14 @@ std::string_view quick_member(std::string_view json, std::string_view member) {
 
 BriefMark brief_mark(std::string_view json) {
   const auto since_ms = leading_number<std::int64_t>(quick_member(json, "since_ms"));
-  return {since_ms != 0 ? since_ms : leading_number<std::int64_t>(quick_member(json, "since_us")) / 1000,
-          std::string(quick_member(json, "note"))};
+  const auto text = [&](std::string_view member) { return std::string(quick_member(json, member)); };
+  BriefMark mark{
+      since_ms != 0 ? since_ms : leading_number<std::int64_t>(quick_member(json, "since_us")) / 1000,
+      {text("note")}};
+  if (!mark.note.file.empty())
+    mark.note = {std::move(mark.note.file), text("mtime"), text("digest"),
+                 quick_member(json, "grown").starts_with("true")};
+  return mark;
 }
 
 JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>(nlohmann::ordered_json::object())) {
@@ -160,6 +170,15 @@ void JsonWriter::add_flags(const ProcessInfo& who) {
   if (who.replaceable) add_flag("replaceable", true);
   if (who.is_reader) add_flag("reader", true);
   if (who.pid == 0) add_flag("maintenance", who.maintenance);  // also if false, or the wording would decide
+}
+
+void JsonWriter::add_note(const MarkNote& note) {
+  if (!note.file.empty()) add("note", note.file);
+  if (!note.mtime.empty()) add("mtime", note.mtime);
+  if (!note.digest.empty()) add("digest", note.digest);
+  if (note.has_grown) add_flag("grown", true);
+  if (!note.job.empty()) add("job", note.job);
+  if (!note.work.empty()) add("work", note.work);
 }
 
 void JsonWriter::remove(const char* member) {

@@ -33,6 +33,7 @@ class StoredJson {
   // lack `maintenance`, `by_pattern` or `replaces`, and tell that fact by its wording. It is converted here.
   ProcessInfo person() const;
   StopRequest stop_request(const std::string& prefix = {}) const;
+  MarkNote note() const;
 
  private:
   const std::unique_ptr<const nlohmann::json> json_;
@@ -59,6 +60,7 @@ class JsonWriter {
   void add_flag(const char* member, bool value);
   void add_person(const ProcessInfo& who);  // user, host, pid, program and by_pattern
   void add_flags(const ProcessInfo& who);   // has_result, replaceable, is_reader and maintenance
+  void add_note(const MarkNote& note);
   void remove(const char* member);
 
   std::string text() const;

@@ -42,7 +42,8 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
             "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
             "each": each_items.each, "rates": each_rates.rates, "calls": several_calls.several_calls,
-            "marks": expired_marks.expired_marks, "lists": long_lists.long_lists, "users": many_users.many_users}
+            "marks": expired_marks.expired_marks, "lists": long_lists.long_lists, "files": long_lists.files,
+            "users": many_users.many_users}
 
 
 def parse():
@@ -55,7 +56,7 @@ def parse():
                         help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
     parser.add_argument("--ratios", action="store_true", help="measure only the runs, hand-overs and other ratios")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
-    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, rates, calls, marks and lists: measure that klock too")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, rates, calls, marks, lists and files: measure that klock too")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
@@ -63,8 +64,8 @@ def parse():
         parser.error("--readme and --ratios choose what is measured")
     if options.runs != 1 and not (options.ratios or options.readme):
         parser.error("--runs needs --ratios or --readme")
-    if options.beside and not {"each", "rates", "calls", "marks", "lists"}.issuperset(options.measures):
-        parser.error("--beside goes only with the ratios, each, rates, calls, marks and lists")
+    if options.beside and not {"each", "rates", "calls", "marks", "lists", "files"}.issuperset(options.measures):
+        parser.error("--beside goes only with the ratios, each, rates, calls, marks, lists and files")
     if not options.ratios and "each" in (options.measures or MEASURES) and not each_items.has_gnu_parallel():
         parser.error("the measure each needs GNU parallel (Debian: parallel)")
     if not os.access(options.klock, os.X_OK):

@@ -3,7 +3,7 @@
 import os
 import time
 
-from each_items import list_file, start, urls_of
+from each_items import list_file, seconds, start, urls_of
 from setups import postgres_server
 from tools import FORMER, KLOCK
 
@@ -37,3 +37,23 @@ def long_lists(bench, report):
                     short, long = ([seconds_and_mib(bench, items[:count], *call, *words) for words in STEPS.values()] for count in (few, 10 * few))
                     rows += [[f"{store}, {kind}, {tool}: {step}", one[0] * 1e3, ten[0] * 1e3, one[1], ten[1]] for step, one, ten in zip(STEPS, short, long)]
     report.add("lists", f"lists of {few:,} items, and of ten times as many", ["step", "ms", "ms, ten times", "MiB", "MiB, ten times"], rows)
+
+
+def files(bench, report):
+    """What the digests cost. The files are in the page cache, and the command reads none of them."""
+    rows = []
+    with postgres_server(bench, max_connections=100) as database:
+        for count, kib in (1000 if bench.quick else 10_000, 10), (20 if bench.quick else 200, 4096):
+            items = [f"{kib}-{number:06}.csv" for number in range(count)]
+            for name in items:
+                (bench.directory / name).write_bytes(os.urandom(kib * 1024))
+            os.sync()
+            for store, url in urls_of(bench, database).items():
+                for place, tool in enumerate(tool for tool in (KLOCK, FORMER) if tool in bench.binaries):
+                    call = [bench.binaries[tool], "each", "-q", "--url", url, f"files{kib}-{place}", "true"]
+                    passes = [seconds(bench, items, *call) for _ in range(2)]
+                    for name in items:
+                        os.utime(bench.directory / name)
+                    passes.append(seconds(bench, items, *call))
+                    rows.append([f"{store}, {count:,} files of {kib} KiB, {tool}", *(one * 1e3 for one in passes)])
+    report.add("files", "passes over a list of files", ["list", "first, ms", "later, ms", "after touch, ms"], rows)

@@ -108,16 +108,20 @@ TEST_P(FullClaimConformance, AMarkKeepsItsNoteAndItsTimeWhenItIsExtended) {
   auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   const std::int64_t before_ms = wall_ms();
-  EXPECT_EQ(*mine->release(soon(), {}, {.write_mark = true, .note = "1@2.3 gone"}), Released::done);
+  const MarkNote brief{"1@2.3 4", "5.6", "0123456789abcdef0123456789abcdef", true};
+  MarkNote whole = brief;
+  whole.job = "caf\u00e9\"";
+  whole.work = "01234567";
+  EXPECT_EQ(*mine->release(soon(), {}, {.write_mark = true, .note = whole}), Released::done);
   MarkStore& marks = **store_->marks();
-  ASSERT_TRUE(marks.add_marks({{once("late"), "4@5.6 7"}}, soon(), {}));
+  ASSERT_TRUE(marks.add_marks({{once("late"), {"4@5.6 gone"}}}, soon(), {}));
   const std::vector<MarkName> names{{claim.lock, "k"}, {claim.lock, "late"}};
   ASSERT_TRUE(marks.extend_marks(names, std::chrono::days(30), soon(), {}));
   const BriefMarks found = *marks.read_marks(names, soon(), {});
-  EXPECT_EQ(found.at(0).value().note, "1@2.3 gone");
+  EXPECT_EQ(found.at(0).value().note, brief);
   EXPECT_GE(found.at(0).value().since_wall_ms, before_ms);
-  EXPECT_EQ(found.at(1).value().note, "4@5.6 7");
-  EXPECT_EQ(marks.mark(claim.lock, "k", soon())->value().note, "1@2.3 gone");
+  EXPECT_EQ(found.at(1).value().note, MarkNote{"4@5.6 gone"});
+  EXPECT_EQ(marks.mark(claim.lock, "k", soon())->value().note, whole);
 }
 
 TEST_P(FullClaimConformance, AClaimThatReplacesAMarkGetsTheLock) {

@@ -62,6 +62,7 @@ ONLY_IN = {
     r"libpq|postgresql/": ["store/postgres/wire"],
     r"toml\+\+/": ["config/config_file.cpp"],
     r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp", "store/local/host/visit.hpp"],
+    r"xxhash\.h": ["app/marks/file_state.cpp"],
     r"iostream": [],
     r"regex": [],
 }

@@ -35,7 +35,7 @@ def check_link(klock):
     command = (BUILD / "src/CMakeFiles/klock.dir/link.txt").read_text()
     assert not re.search(r"--wrap|-static|-no-pie|--gc-sections|,-T", command), command
     dynamic = said_by("readelf", "--dynamic", klock)
-    assert {"hiredis", "md", "pq", "ssl", "stdc++", "utf8proc"} <= set(re.findall(r"\[lib(.+)\.so", dynamic)), dynamic
+    assert {"hiredis", "md", "pq", "ssl", "stdc++", "utf8proc", "xxhash"} <= set(re.findall(r"\[lib(.+)\.so", dynamic)), dynamic
     assert "PATH" not in dynamic, dynamic
 
 

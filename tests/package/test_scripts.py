@@ -159,7 +159,7 @@ def test_all_missing_libraries_are_named(system):
     system.library("libmd", "1.0")
     system.library("libpq", "13.9")
     _, cause = system.quickstart(status=70)
-    assert cause == ("packaging/quickstart: missing libraries: hiredis, libpq>=14, libutf8proc, openssl>=3; "
+    assert cause == ("packaging/quickstart: missing libraries: hiredis, libpq>=14, libutf8proc, libxxhash, openssl>=3; "
                      "install their development packages (see man/klock-platforms.7.md)")
 
 

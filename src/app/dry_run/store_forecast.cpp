@@ -70,6 +70,7 @@ Result<Forecast> ask_for_forecast(const Context& context, const Plan& plan, DryR
   if (!is_hidden) KLOCK_CHECK(states);
   KLOCK_CHECK(check_planned_access(context, plan));
   KLOCK_TRY(mark, read_mark(context, plan.claims.front()));
+  if (mark) KLOCK_CHECK(check_mark_of_run(*mark, plan.work));
   if (report.once) report.completed = mark.has_value();
   if (report.once && !mark)
     KLOCK_CHECK(check_other_marks(context, plan.claims.front().lock, *plan.claims.front().once));

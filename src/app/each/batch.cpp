@@ -26,9 +26,15 @@ bool Batch::are_all_files_missing() const {
   return !files_.empty() && std::ranges::all_of(files_, &FileState::is_missing);
 }
 
-bool Batch::is_done_by(ItemIndex item, const std::string& note, FileState (*look)(std::string_view)) const {
-  if (request.changed) return is_version_in_note(note, *file_of(item));
-  return request.once_key || note.empty() || !is_other_file(note, look(texts[item]));
+MarkMatch Batch::match(ItemIndex item, const MarkNote& note, Look look) const {
+  using enum WantedWork::By;
+  if (request.changed) return match_mark(note, {version, {*file_of(item)}});
+  if (!compares_content() || note.file.empty()) return match_mark(note, {name});
+  WantedWork wanted{content, look(texts[item])};
+  if (const MarkMatch match = match_mark(note, wanted); match != MarkMatch::needs_digest) return match;
+  wanted.file.digest = digest_of_file(texts[item], wanted.file.size);
+  const MarkMatch match = match_mark(note, wanted);
+  return match == MarkMatch::needs_digest ? MarkMatch::other_time : match;
 }
 
 Result<std::vector<std::string>> Batch::command_of(const Items& items) const {

@@ -4,11 +4,11 @@
 
 #include "app/context.hpp"
 #include "app/each/holds/store_turn.hpp"
-#include "app/each/list/file_state.hpp"
 #include "app/each/list/item_list.hpp"
 #include "app/each/list/schedule.hpp"
 #include "app/items/item_line.hpp"
 #include "app/items/item_name.hpp"
+#include "app/marks/mark_match.hpp"
 
 namespace klock {
 
@@ -25,8 +25,14 @@ struct Batch {
   const FileState* file_of(ItemIndex item) const;
   bool are_all_files_missing() const;  // with --changed, and a list that is not empty
 
-  // Whether the item's mark, which has `note`, means that the item is done. May call `look` for its file.
-  bool is_done_by(ItemIndex item, const std::string& note, FileState (*look)(std::string_view)) const;
+  bool compares_content() const { return !request.changed && !request.once_key; }
+  // What the item's mark, which has `note`, means. May call `look` for its file, and then read the file.
+  // Never returns `needs_digest`.
+  using Look = FileDetails (*)(std::string_view);
+  MarkMatch match(ItemIndex item, const MarkNote& note, Look look) const;
+  bool is_done_by(ItemIndex item, const MarkNote& note, Look look) const {
+    return match(item, note, look) == MarkMatch::done;
+  }
   // Whether a command that has succeeded earns the mark, by its file. It may move or delete that file.
   bool may_mark(const FileState& before, const FileState& after) const {
     return !request.changed || after == before || after.is_missing();
@@ -49,6 +55,8 @@ struct Batch {
   const ItemNames names;
   const ItemTexts texts;
   const std::string key;  // of the items' marks
+  const bool is_preview = klock::is_preview(request);
+  const std::string own_key = is_preview ? key_of_preview(key) : key;  // of the marks that it sets
   mutable StoreAccess store_access;
   std::string stored_directory = {};  // the absolute --output-dir, if reports have paths in place of output
 

@@ -6,10 +6,6 @@
 namespace klock {
 namespace {
 
-std::string key_of_start(const std::string& key) {
-  return " started " + key;
-}
-
 // With --changed, an earlier release has put the file's version into the key.
 void add_earlier_versions(MarkQuery& query, std::size_t owner, const Batch& batch, ItemIndex item,
                           const std::vector<LockName>& locks) {
@@ -20,6 +16,10 @@ void add_earlier_versions(MarkQuery& query, std::size_t owner, const Batch& batc
 }
 
 }  // namespace
+
+std::string key_of_start(const std::string& key) {
+  return " started " + key;
+}
 
 Claim claim_of_start(Claim claim) {
   claim.once->key = key_of_start(claim.once->key);

@@ -20,7 +20,8 @@ Error missing_item_mark(const Batch& batch, const Context& context, std::string_
                               (request.once_key ? "--once " + shell_word(*request.once_key) + " " : "");
   Error error =
       missing_mark(why, "printf %s " + (has_url_secret(item) ? "\"$ITEM\"" : shell_word(item)) + " | " +
-                            context.command("each", options + lock_arguments(request.name) + " true"));
+                            context.command("each", options + lock_arguments(request.name) +
+                                                        (batch.is_preview ? " echo" : " true")));
   error.what = quoted_item(item) + ": " + error.what;
   return error;
 }
@@ -99,7 +100,7 @@ void HeldItems::release(HeldItem& item, EndPlan plan) {
   if (row.has_started()) row.state = ItemState::failed;
   if (row.owes_old_mark()) {
     plan.mark = EndPlan::Mark::optional;
-    plan.end.note = row.note.data();
+    plan.end.note = row.note.get();
   }
   invocation_.holds.end(item.id, ending_of(std::move(plan), item.deadline));
 }
@@ -120,7 +121,8 @@ void HeldItems::fail(const std::vector<HeldItem*>& items, const FailureText& tex
   const Settings& settings = invocation_.context.settings;
   for (HeldItem* const item : items) {
     // With --changed the take has done this, and a success leaves a mark that counts first.
-    if (end != nullptr && end->wait_status && !batch_.request.changed && item->row->file.is_regular) {
+    if (end != nullptr && end->wait_status && !batch_.request.changed && !batch_.is_preview &&
+        item->row->file.is_regular) {
       ++open_starts_;
       invocation_.holds.end_unheld(
           k_no_hold, claim_of_start(item->claim),
@@ -142,14 +144,15 @@ void HeldItems::report_failure(const std::vector<HeldItem*>& items, const Failur
     listener_.on_end(item->index, {ItemEnd::failed, text.cause, output, item->other_mark_ms});
 }
 
-void HeldItems::succeed(HeldItem& item, const CommandOutcome& end, const std::string& note) {
+void HeldItems::succeed(HeldItem& item, const CommandOutcome& end, const MarkNote& note) {
   item.worker.reset();
-  put_text(item.row->note, note);
+  item.row->note.set(note);
   item.row->state = ItemState::succeeded;
   listener_.on_success(item.index);
   EndPlan plan = plan_end(end, true, invocation_.context.settings);
   plan.end.note = note;
-  plan.end.is_quiet = true;
+  plan.end.is_quiet = plan.end.succeeded = !note.has_grown;
+  if (note.has_grown) plan.end.reason = "the file has grown during the command";
   HoldEnding ending = ending_of(std::move(plan), item.deadline);
   if (ending.stage() != HoldEnding::Step::flush) return hand_over(item, std::move(ending));
   unflushed_.emplace_back(item.index, std::move(ending));
@@ -200,6 +203,7 @@ HeldItem* HeldItems::on_news(HoldNews& news) {
     if (item.row->state == ItemState::returning) listener_.on_returned(item.index);
     if (item.row->state == ItemState::succeeded) report_success(item, std::get<HoldOutcome>(news.event));
     forget(item);
+    clear_starts();
     return nullptr;
   }
   return item.worker && item.trouble.has_stop_request_or_loss() ? &item : nullptr;
@@ -210,6 +214,9 @@ void HeldItems::report_success(HeldItem& item, const HoldOutcome& outcome) {
   if (outcome.was_lost) return report_failure({&item}, {describe_lost_hold(outcome), k_overlap_hint});
   if (outcome.mark != HoldOutcome::Mark::missing) {
     if (has_told_of_wait_) invocation_.tell(batch_.quoted(item.index) + " has its mark now");
+    if (item.row->note.has_grown()) return report_failure({&item}, describe_mismatch(MarkMatch::grown_file));
+    if (batch_.request.changed && !batch_.is_preview)
+      needless_starts_.push_back({item.claim.lock, key_of_start(batch_.key)});
     return listener_.on_end(item.index, {ItemEnd::done});
   }
   const Error error =
@@ -220,6 +227,19 @@ void HeldItems::report_success(HeldItem& item, const HoldOutcome& outcome) {
   // Every further item might have to be repeated too.
   listener_.on_fatal_error(
       {ErrorKind::unmarked, "the mark of an item is not confirmed, so no further item was started"});
+}
+
+// One request serves many items. After an error they only take room.
+void HeldItems::clear_starts() {
+  if (is_clearing_ || needless_starts_.empty()) return;
+  is_clearing_ = true;
+  const auto task = [this, names = std::exchange(needless_starts_, {})] {
+    static_cast<void>(remove_marks(batch_, invocation_.context, names));
+  };
+  invocation_.tasks.run(task, [this] {
+    is_clearing_ = false;
+    clear_starts();
+  });
 }
 
 void HeldItems::forget(const HeldItem& item) {

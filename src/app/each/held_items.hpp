@@ -39,9 +39,10 @@ class HeldItems {
   void take(const Items& items);
   HeldItem& operator[](ItemIndex item) { return held_.at(item); }
 
-  // Each other item needs one of these four. All but give_back() lead to Listener::on_end().
+  // Each other item needs one of these four. All but give_back() lead to Listener::on_end(). With
+  // MarkNote::has_grown, succeed() sets the mark, and the item then fails.
   void give_back(HeldItem& item);
-  void succeed(HeldItem& item, const CommandOutcome& end, const std::string& note);
+  void succeed(HeldItem& item, const CommandOutcome& end, const MarkNote& note);
   void leave(HeldItem& item, ItemEnd end);  // because of its file
   // Prints one line for all `items`. `end` is that of their command, if it has started.
   void fail(const std::vector<HeldItem*>& items, const FailureText& text, const CommandOutcome* end = nullptr,
@@ -53,7 +54,7 @@ class HeldItems {
   HeldItem* on_news(HoldNews& news);
   void on_loss_of_invocation();
 
-  bool empty() const { return held_.empty() && open_starts_ == 0; }
+  bool empty() const { return held_.empty() && open_starts_ == 0 && !is_clearing_; }
   bool lacks_marks() const { return lacks_marks_; }
 
  private:
@@ -65,6 +66,7 @@ class HeldItems {
   void report_failure(const std::vector<HeldItem*>& items, const FailureText& text,
                       const std::string& output = {});
   void report_success(HeldItem& item, const HoldOutcome& outcome);
+  void clear_starts();
   void forget(const HeldItem& item);
 
   Invocation& invocation_;
@@ -75,8 +77,10 @@ class HeldItems {
   std::vector<HoldId> free_ids_;  // see id_of_row()
   std::shared_ptr<ItemTake> take_;
   std::vector<std::pair<ItemIndex, HoldEnding>> unflushed_;
-  std::size_t marking_ = 0;      // the items that have succeeded, and are past their flush
-  std::size_t open_starts_ = 0;  // see claim_of_start()
+  std::size_t marking_ = 0;                // the items that have succeeded, and are past their flush
+  std::size_t open_starts_ = 0;            // see claim_of_start()
+  std::vector<MarkName> needless_starts_;  // of the items that have their marks now
+  bool is_clearing_ = false;
   bool has_told_of_wait_ = false;
   bool lacks_marks_ = false;
 };

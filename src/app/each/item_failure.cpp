@@ -48,7 +48,17 @@ FailureText describe_unfit_file(const FileState& file) {
   return {"it is not a regular file", "with --changed, list only files"};
 }
 
-FailureText describe_other_file() {
+FailureText describe_mismatch(MarkMatch match) {
+  if (match == MarkMatch::grown_file)
+    return {"the file has grown while its command ran, so only a part of it may be done",
+            "to do the whole file, undo that part and --clear its mark; "
+            "if the command itself writes to the file, use --once done"};
+  if (match == MarkMatch::other_time)
+    return {
+        "a file of this name and size was done before, but had another time, "
+        "and klock cannot compare the contents",
+        "if it is a copy, keep the time (rsync -t) or use --once done; "
+        "to do each new version, use --changed; to do this file, --clear its mark"};
   return {
       "another file of this name was done before",
       "to do each new version, use --changed; to do this file, --clear its mark; if only the name counts, "

@@ -20,6 +20,7 @@ FailureText describe_failed_command(const Batch& batch, const Settings& settings
 FailureText describe_missing_program(const Batch& batch, ItemIndex item, const Plan::Missing& missing);
 // For --changed. Precondition: `file` is neither regular nor missing.
 FailureText describe_unfit_file(const FileState& file);
-FailureText describe_other_file();  // without --changed
+// For Batch::compares_content(): the item's mark is not about its present file.
+FailureText describe_mismatch(MarkMatch match);
 
 }  // namespace klock

@@ -10,20 +10,31 @@
 namespace klock {
 namespace {
 
+constexpr std::size_t k_files_between_checks = 8;
+
 // The result has an element for each of `items`, and then one for `more` if that is set. Another host may be
 // moving a file, and marks it only afterwards, so the file is looked at after the mark.
 Result<ItemMarks> read_new_marks_and(const std::optional<MarkName>& more, const Batch& batch,
                                      const Context& context, const Items& items, Interrupt interrupt) {
   MarkQuery query;
-  for (std::size_t i = 0; i < items.size(); ++i) query.add(i, batch.lock_of(items[i]), batch.key);
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    query.add(i, batch.lock_of(items[i]), batch.key);
+    if (batch.is_preview) query.add(i, batch.lock_of(items[i]), batch.own_key);
+  }
   if (more) query.add(items.size(), more->lock, more->key);
   KLOCK_TRY(found, query.read(batch, context, interrupt));
-  ItemMarks marks(found.size());
-  for (std::size_t i = 0; i < found.size(); ++i)
-    if (found[i])
-      marks[i] = {std::move(query.names[i]), found[i]->since_wall_ms,
-                  i == items.size() || batch.is_done_by(items[i], found[i]->note, cached_file_state), false,
-                  found[i]->note.empty()};
+  ItemMarks marks(items.size() + (more ? 1 : 0));
+  for (std::size_t k = 0, files = 0; k < found.size(); ++k) {
+    const std::size_t i = query.owners[k];
+    if (!found[k] || marks[i].is_done) continue;
+    const MarkNote& note = found[k]->note;
+    // Reading all these files may take minutes.
+    if (!note.digest.empty() && ++files % k_files_between_checks == 0 && is_raised(interrupt))
+      return failure(ErrorKind::unreachable, "interrupted");
+    const bool is_done = i == items.size() || batch.is_done_by(items[i], note, cached_file_state);
+    if (is_done || query.names[k].key == batch.key)
+      marks[i] = {std::move(query.names[k]), found[k]->since_wall_ms, is_done, false, note.file.empty()};
+  }
   return marks;
 }
 
@@ -112,7 +123,10 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
   if (context.store->facets().host == nullptr) return refused;
   MarkQuery query;
   for (std::size_t i = 0; i < items.size(); ++i)
-    if (own.empty() || !own[i].is_done) add_all_names(query, i, batch, items[i]);
+    if (own.empty() || !own[i].is_done) {
+      add_all_names(query, i, batch, items[i]);
+      if (batch.is_preview) query.add(i, batch.lock_of(items[i]), batch.own_key);
+    }
   std::optional<StoreTurn> turn(std::in_place, batch.store_access, context);
   const std::vector<OtherMarks> places = read_other_marks(context, batch.request.name, query.names);
   turn.reset();
@@ -120,7 +134,8 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
     for (std::size_t k = 0; k < query.names.size(); ++k) {
       const std::size_t i = query.owners[k];
       // With --changed, a mark under the key may be for another version.
-      if (!place.marks[k] || (batch.request.changed && query.names[k].key == batch.key &&
+      const std::string& key = query.names[k].key;
+      if (!place.marks[k] || (batch.request.changed && (key == batch.key || key == batch.own_key) &&
                               !batch.is_done_by(items[i], place.marks[k]->note, cached_file_state)))
         continue;
       if (!refused.error) refused.error = marked_elsewhere(batch.quoted(items[i]), place);
@@ -143,19 +158,21 @@ Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& cont
 // The count comes from a read, because a removal that is repeated after a lost reply finds nothing.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items) {
   MarkQuery all;
-  for (std::size_t i = 0; i < items.size(); ++i) add_all_names(all, i, batch, items[i]);
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    add_all_names(all, i, batch, items[i]);
+    all.add(i, batch.lock_of(items[i]), key_of_preview(batch.key));
+    all.add(items.size(), batch.lock_of(items[i]), key_of_start(batch.key));  // it does not count
+  }
   KLOCK_TRY(found, all.read(batch, context, {}));
   std::vector<MarkName> stored;
-  std::vector<bool> has_mark(items.size());
+  std::vector<bool> has_mark(items.size() + 1);
   for (std::size_t k = 0; k < found.size(); ++k)
     if (found[k]) {
       stored.push_back(std::move(all.names[k]));
       has_mark[all.owners[k]] = true;
     }
-  KLOCK_CHECK(for_marks(batch, context, stored, [](MarkStore& store, const auto& some, Instant deadline) {
-    return store.clear_marks(some, deadline);
-  }));
-  return static_cast<std::size_t>(std::ranges::count(has_mark, true));
+  KLOCK_CHECK(remove_marks(batch, context, stored));
+  return static_cast<std::size_t>(std::count(has_mark.begin(), has_mark.end() - 1, true));
 }
 
 Status review_failures(const Batch& batch, const Context& context, std::vector<ItemFailure>& failures,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // What the store knows of the items of a batch. `items` are at most k_items_per_request, and each request may
-// take --store-timeout. Looking at the file of a marked item blocks for as long as the file system does.
-// Any thread may call these functions; see StoreTurn. Errors: the store's.
+// take --store-timeout. Looking at the file of a marked item, or reading it, blocks for as long as the file
+// system does. Any thread may call these functions; see StoreTurn. Errors: the store's.
 #pragma once
 
 #include "app/each/batch.hpp"
@@ -55,7 +55,8 @@ struct MarksAtStart {
 Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
                                          bool extends, Interrupt interrupt);
 
-// Removes the marks of `items`, also those of earlier releases, and returns how many items had one.
+// Removes the marks of `items`, also those of previews and of earlier releases, and returns how many items
+// had one.
 Result<std::size_t> clear_marks(const Batch& batch, const Context& context, const Items& items);
 
 // A FailureReview. Removes the failures whose items are in the list and done: under the failure's own key, or

@@ -19,6 +19,18 @@ bool needs_lock(const Batch& batch, ItemIndex item) {
   return file == nullptr || file->is_regular;
 }
 
+// For the item at `place`, which has a mark.
+void apply_mark(const Batch& batch, const BriefMark& mark, ItemTake& take, std::size_t place) {
+  ItemHold& one = take.holds[place];
+  const MarkMatch match = batch.match(one.index, mark.note, current_file_state);
+  if (match == MarkMatch::done) {
+    take.ends[place] = ItemEnd::skipped;
+    return;
+  }
+  one.other_mark_ms = mark.since_wall_ms;
+  if (!batch.request.changed) one.mismatch = match;
+}
+
 void read_attempts(const Batch& batch, std::vector<TakenLock>& locks, ItemTake& take) {
   auto next = locks.begin();
   for (std::size_t i = 0; i < take.holds.size(); ++i) {
@@ -30,11 +42,9 @@ void read_attempts(const Batch& batch, std::vector<TakenLock>& locks, ItemTake& 
       one.descriptors = std::move(lock.descriptors);
     } else if (const auto* const busy = std::get_if<Busy>(&lock.attempt)) {
       take.ends[i] = busy->pause ? ItemEnd::paused : ItemEnd::busy;
-    } else if (const Mark& mark = std::get<Completed>(lock.attempt).mark;
-               batch.is_done_by(one.index, mark.note, current_file_state)) {
-      take.ends[i] = ItemEnd::skipped;
     } else {
-      one.other_mark_ms = mark.since_wall_ms;
+      const Mark& mark = std::get<Completed>(lock.attempt).mark;
+      apply_mark(batch, {mark.since_wall_ms, mark.note}, take, i);
     }
   }
 }
@@ -57,11 +67,21 @@ void refuse_items_of_others(const Batch& batch, const Context& context, ItemTake
   take.refusal = std::move(refused.error);
 }
 
+// The store has checked only the preview's own marks.
+Status apply_real_marks(const Batch& batch, const Context& context, ItemTake& take) {
+  MarkQuery query;
+  for (const std::size_t i : starting_places(take)) query.add(i, take.holds[i].claim.lock, batch.key);
+  KLOCK_TRY(found, query.read(batch, context, {}));
+  for (std::size_t k = 0; k < found.size(); ++k)
+    if (found[k]) apply_mark(batch, *found[k], take, query.owners[k]);
+  return {};
+}
+
 Status remove_other_versions(const Batch& batch, const Context& context, ItemTake& take) {
   const std::vector<std::size_t> places = starting_places(take);
   if (places.empty()) return {};
   std::vector<MarkName> names;
-  for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.key});
+  for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.own_key});
   const StoreTurn turn(batch.store_access, context);
   KLOCK_TRY(marks, context.store->marks());
   KLOCK_TRY(found, marks->read_marks(names, turn.deadline(), {}));
@@ -70,15 +90,12 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
   std::vector<NewMark> starts;
   for (std::size_t k = 0; k < places.size(); ++k) {
     ItemHold& one = take.holds[places[k]];
-    if (found[k] && batch.is_done_by(one.index, found[k]->note, current_file_state)) {
-      take.ends[places[k]] = ItemEnd::skipped;
-      continue;
-    }
-    starts.push_back({claims.emplace_back(claim_of_start(one.claim))});
+    if (found[k]) apply_mark(batch, *found[k], take, places[k]);
+    if (take.ends[places[k]]) continue;
+    if (!batch.is_preview) starts.push_back({claims.emplace_back(claim_of_start(one.claim))});
     if (!found[k]) continue;
     others.push_back(std::move(names[k]));
-    one.other_mark_ms = found[k]->since_wall_ms;
-    put_text(one.row->note, found[k]->note);
+    one.row->note.set(found[k]->note);
     one.row->has_old_mark = true;
   }
   if (!starts.empty()) KLOCK_CHECK(marks->add_marks(starts, turn.deadline(), {}));
@@ -110,7 +127,8 @@ ItemClaims::ItemClaims(Claim of_invocation, const Batch& batch, const Context& c
   // On this host, only the log could tell whether somebody else has had the lock meanwhile.
   pattern_.reclaim &= context.store->capabilities().leases;
   pattern_.job.reset();
-  pattern_.once = make_once(batch.key, false, context.settings);
+  pattern_.once = make_once(batch.own_key, true, context.settings);
+  pattern_.who.has_result = true;
   pattern_.once->replaces = batch.request.changed;
   pattern_.who.message.clear();  // it is about the invocation, and would be stored with every mark
 }
@@ -139,6 +157,7 @@ void complete_take(const Batch& batch, const Context& context, TakenLocks locks,
   take.ends.resize(take.holds.size());
   if (!locks) take.status = Unexpected(locks.error());
   if (take.status) read_attempts(batch, *locks, take);
+  if (take.status && batch.is_preview) take.status = apply_real_marks(batch, context, take);
   if (take.status) refuse_items_of_others(batch, context, take);
   if (take.status && batch.request.changed) take.status = remove_other_versions(batch, context, take);
   if (!take.status) std::ranges::fill(take.ends, ItemEnd::untried);

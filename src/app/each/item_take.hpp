@@ -29,13 +29,14 @@ struct ItemHold {
   std::optional<Lease> lease = {};  // nullopt: the lock is not held
   std::vector<int> descriptors = {};
   std::vector<std::string> variables = {};  // for its command (NAME=VALUE); none with --max-args
+  std::optional<MarkMatch> mismatch = {};   // its mark is for another file, so it has to fail
   std::int64_t other_mark_ms = 0;           // see ItemFailure::mark_ms
 };
 
 struct ItemTake {
   std::vector<ItemHold> holds;
   // One for each: why it is not to start. An item with neither this nor a lease has to fail or be left when
-  // its turn comes. With --changed it is no regular file, and otherwise another file of its name is done.
+  // its turn comes. With --changed it is no regular file, and otherwise it has a `mismatch`.
   std::vector<std::optional<ItemEnd>> ends = {};
   std::optional<Error> refusal = {};  // about one of the items that are `refused`
   Status status = {};                 // after an error all items are `untried`, and any lock may be held

@@ -16,6 +16,13 @@ Status for_marks(const Batch& batch, const Context& context, const std::vector<M
                   [&](const auto& some, Instant deadline) { return request(*store, some, deadline); });
 }
 
+// See MarkStore::clear_marks().
+inline Status remove_marks(const Batch& batch, const Context& context, const std::vector<MarkName>& names) {
+  return for_marks(batch, context, names, [](MarkStore& store, const auto& some, Instant deadline) {
+    return store.clear_marks(some, deadline);
+  });
+}
+
 // Names of marks, each of which belongs to one of several items.
 struct MarkQuery {
   std::vector<MarkName> names;

@@ -44,7 +44,7 @@ EndPlan plan_end(const CommandOutcome& outcome, bool wants_mark, const Settings&
   return plan;
 }
 
-EndPlan plan_mark(EndPlan::Mark mark, std::string note, bool flushes) {
+EndPlan plan_mark(EndPlan::Mark mark, MarkNote note, bool flushes) {
   return {{.note = std::move(note)}, EndPlan::Hold::none, mark, flushes};
 }
 

@@ -52,7 +52,7 @@ bool earns_mark(const CommandOutcome& outcome);
 // `wants_mark`: the command has run for an item, or with --once.
 EndPlan plan_end(const CommandOutcome& outcome, bool wants_mark, const Settings& settings);
 // For a mark alone.
-EndPlan plan_mark(EndPlan::Mark mark, std::string note = {}, bool flushes = false);
+EndPlan plan_mark(EndPlan::Mark mark, MarkNote note = {}, bool flushes = false);
 
 // How long an ending waits for the store. Duration::max() is no limit.
 struct Patience {

@@ -23,13 +23,18 @@ std::vector<OtherMarks> read_other_marks(const Context& context, const std::stri
   return marks;
 }
 
+std::string run_as_user_hint(uid_t uid) {
+  const std::string name = account_of(uid).name;
+  return "run the line as that user (sudo -u " + shell_word(name.empty() ? '#' + std::to_string(uid) : name) +
+         ')';
+}
+
 Error marked_elsewhere(const std::string& work, const OtherMarks& place) {
   const std::string rest = ", clear the mark there, or choose another name";
-  if (const std::string name = account_of(place.uid).name; place.uid != geteuid())
+  if (place.uid != geteuid())
     return {ErrorKind::refused,
             work + " is marked as done by the user " + user_name(place.uid) + ", in " + place.directory,
-            "run the line as that user (sudo -u " +
-                shell_word(name.empty() ? '#' + std::to_string(place.uid) : name) + ')' + rest};
+            run_as_user_hint(place.uid) + rest};
   const std::string above = place.directory.substr(0, place.directory.rfind('/'));
   return {
       ErrorKind::refused, work + " is marked as done in your other state directory, " + place.directory,

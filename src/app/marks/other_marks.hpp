@@ -14,6 +14,9 @@ namespace klock {
 std::vector<OtherMarks> read_other_marks(const Context& context, const std::string& subject,
                                          const std::vector<MarkName>& marks);
 
+// "run the line as that user (sudo -u ann)"
+std::string run_as_user_hint(uid_t uid);
+
 // The refusal of `work`, which `place` has marked.
 Error marked_elsewhere(const std::string& work, const OtherMarks& place);
 

@@ -108,7 +108,7 @@ Status drop_marked_failures(const Context& context, const FailuresOfBatches& bat
   for (const auto& [batch, failures] : batches)
     for (ItemFailure& failure : std::exchange(*failures, {}))
       if (const auto& mark = *next++;
-          !mark || (failure.mark_ms != 0 && mark->since_wall_ms == failure.mark_ms))
+          !mark || mark->note.has_grown || (failure.mark_ms != 0 && mark->since_wall_ms == failure.mark_ms))
         failures->push_back(std::move(failure));
   return {};
 }

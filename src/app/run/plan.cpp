@@ -2,7 +2,9 @@
 #include "app/run/plan.hpp"
 
 #include "app/context.hpp"
+#include "app/jobs/job_owner.hpp"
 #include "app/locking/make_claim.hpp"
+#include "app/marks/emptied_output.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "app/run/shell_command.hpp"
 #include "holder/hold_environment.hpp"
@@ -111,6 +113,24 @@ Status plan_record(const RunRequest& request, const Settings& settings, Plan& pl
   return {};
 }
 
+// Sets Plan::work, and refuses work that its mark would not protect.
+Status plan_once(const RunRequest& request, const Context& context, Plan& plan) {
+  if (!request.once) return {};
+  const Claim& claim = plan.claims.front();
+  plan.work = work_of_run(request, claim.job->name);
+  if (!request.dry_run) KLOCK_CHECK(check_standard_output(request));
+  return check_job_owner(context, request, claim.job->name, claim.lock, claim.once);
+}
+
+// The statistics count a run once in each group, so only the run's first lock of a group has a result.
+void set_holder(const ProcessInfo& who, std::vector<Claim>& claims) {
+  std::set<std::string> groups;
+  for (Claim& claim : claims) {
+    claim.who = who;
+    claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
+  }
+}
+
 }  // namespace
 
 std::string command_line(const std::vector<std::string>& argv) {
@@ -163,14 +183,9 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   plan.command = std::move(command);
   plan.missing = find(plan.command.argv, plan.command.program);
   if (!plan.missing) plan.missing = find(plan.command.check, plan.command.check_program);
-  const ProcessInfo who = describe_holder_of(plan, request, settings);
-  // The statistics count a run once in each group, so only the run's first lock of a group has a result.
-  std::set<std::string> groups;
-  for (Claim& claim : plan.claims) {
-    claim.who = who;
-    claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
-  }
+  set_holder(describe_holder_of(plan, request, settings), plan.claims);
   KLOCK_CHECK(plan_record(request, settings, plan));
+  KLOCK_CHECK(plan_once(request, context, plan));
   plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.command);
   return plan;

@@ -4,6 +4,7 @@
 
 #include "app/context.hpp"
 #include "app/locking/pool.hpp"
+#include "app/marks/mark_match.hpp"
 #include "app/requests.hpp"
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
@@ -29,6 +30,7 @@ struct Plan {
   CommandOptions command;            // plan_run() adds the signal state and the guard's callbacks
   int output_fd = -1;                // for GuardedCommand::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
+  WantedWork work;                   // of --once
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;

@@ -55,6 +55,10 @@ class LockWait {
   }
 
   void report_skip(const Completed& done) {
+    if (const Status own = check_mark_of_run(done.mark, run_.plan.work); !own) {
+      run_.outcome.failed(own.error(), run_.context().fail(run_.request.name, own.error()));
+      return record_failed_start(run_);
+    }
     const bool superseded = newest_ && newest_->superseded();
     if (superseded) run_.outcome.report.reason = *newest_->superseded();
     run_.context().explain(run_.request.name, superseded ? run_.outcome.report.reason

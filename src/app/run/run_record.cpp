@@ -83,6 +83,7 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 
 void record_failed_start(const Run& run) {
   const Claim& claim = run.plan.claims.front();
+  if (!claim.who.has_result) return;
   std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
   if (const auto& missing = run.plan.missing; run.request.output || claim.job->is_invocation)
     lines += output_line(

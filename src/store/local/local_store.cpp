@@ -17,6 +17,7 @@
 #include "store/local/history/report_files.hpp"
 #include "store/local/history/statistics_file.hpp"
 #include "store/local/host/host_directories.hpp"
+#include "store/local/host/other_hosts.hpp"
 #include "store/local/lockfile/newest_file.hpp"
 #include "store/local/session/local_acquisition.hpp"
 #include "store/local/session/token_hold.hpp"
@@ -95,6 +96,13 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
   Status prepare_marks() override {
     if (host_) KLOCK_CHECK(host_->check_place());
     return marks_.directory().try_writing();
+  }
+  // The take of the lock, and prepare_marks(), report what is wrong with the directories.
+  Result<Fd> exclude_other_hosts(const MarkName& batch) override {
+    if (!host_ || !directory_->prepare() || !host_->check_place() || !marks_.directory().prepare())
+      return Fd();
+    return lock_out_other_hosts(marks_.directory().state_directory(), *directory_,
+                                batch.lock.key + '\n' + batch.key);
   }
   Status add_marks(const std::vector<NewMark>& marks, Instant, Interrupt) override {
     for (const auto& [claim, note] : marks) {

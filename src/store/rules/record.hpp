@@ -73,7 +73,7 @@ struct StoredMark {
   Time since{};
   Time expires{};
   bool is_fixed = false;  // see Once::is_fixed
-  std::string note = {};  // see Mark::note
+  MarkNote note = {};
 };
 
 // One snapshot of a lock.

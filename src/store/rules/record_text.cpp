@@ -113,13 +113,13 @@ std::string mark_text(const StoredMark& mark) {
   json.add("since_us", mark.since.count());
   add_process_info(json, mark.who);
   if (mark.is_fixed) json.add_flag("fixed", true);
-  if (!mark.note.empty()) json.add("note", mark.note);
+  json.add_note(mark.note);
   return json.ascii_text();
 }
 
 StoredMark parse_mark(std::string_view text) {
   const StoredJson json(text);
-  return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed"), json.text("note")};
+  return {{}, json.person(), time_of(json, "since_us"), {}, json.flag("fixed"), json.note()};
 }
 
 }  // namespace klock::rules

@@ -30,7 +30,7 @@ void leave_to_joined(Draft& draft, const Entry& hold) {
   left.expires = draft.now();
 }
 
-StoredMark mark_for(const Claim& claim, const std::string& note, Time now) {
+StoredMark mark_for(const Claim& claim, const MarkNote& note, Time now) {
   return {claim.once->key, claim.who, now, now + as_time(claim.once->keep), claim.once->is_fixed, note};
 }
 
@@ -184,7 +184,7 @@ Decision<Release> release(const Record& record, const Caller& caller, const Hold
 }
 
 // A mark that exists is written again, because only a write proves that it survives a failover.
-Change add_mark(const Record& record, const Claim& claim, const std::string& note) {
+Change add_mark(const Record& record, const Claim& claim, const MarkNote& note) {
   Draft draft(record);
   draft.sweep();
   draft.set_mark(mark_of(record) ? *record.mark : mark_for(claim, note, record.now));

@@ -67,7 +67,7 @@ Decision<std::vector<Eviction>> evict(const Record& record, const EvictionReques
                                       std::span<const Holder> holders);
 
 // See MarkStore::add_marks(). The record must have that mark, if it is stored.
-Change add_mark(const Record& record, const Claim& claim, const std::string& note);
+Change add_mark(const Record& record, const Claim& claim, const MarkNote& note);
 
 // Only removes what has expired, and logs it, as each of the functions above does first.
 Change sweep(const Record& record);

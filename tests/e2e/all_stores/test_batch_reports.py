@@ -81,7 +81,7 @@ def test_a_failed_call_names_its_failed_items_until_they_are_done_though_an_empt
 def test_a_call_that_a_pause_has_ended_shows_its_left_items_and_keeps_the_earlier_failures(anywhere):
     assert each.run(anywhere, "z", "true").status == 0 and each.run(anywhere, ["bad"], *WORK).status == 123
     anywhere.hold("n:busy")
-    call = each.start(anywhere, ["a", "busy"], "-E", "0", "echo")
+    call = each.start(anywhere, ["a", "busy"], "-E", "0", each.ECHO)
     await_output(call, "a")
     pause(anywhere)
     assert call.wait() == 0 and result(anywhere) == "1 left" and story(anywhere) == ["paused", "exit 0", "exit 123"]

@@ -22,9 +22,9 @@ def days_of_mark(klock, item, key="done"):
 
 @on("local", "redis", "postgres", "sentinel", "cluster", "default")
 def test_a_second_call_does_only_what_is_left_and_no_success_is_logged(anywhere):
-    first = each.run(anywhere, "cab", "echo")
+    first = each.run(anywhere, "cab", each.ECHO)
     assert (first.status, first.out, first.err) == (0, "c\na\nb\n", "")
-    second = each.run(anywhere, "abcd", "echo")
+    second = each.run(anywhere, "abcd", each.ECHO)
     assert (second.status, second.out, second.err) == (0, "d\n", "")
     assert anywhere.run("log", "n:*").out == ""
     assert list(jobs(anywhere)) == ["n"] and story(anywhere) == ["ok", "exit 0", "exit 0"]
@@ -44,7 +44,7 @@ def test_items_of_any_bytes_reach_the_command_and_have_marks_of_their_own(anywhe
 
 @everywhere
 def test_three_calls_share_a_list_and_do_each_item_once(anywhere):
-    calls = [each.start(anywhere, range(90), "-P2", "echo") for _ in range(3)]
+    calls = [each.start(anywhere, range(90), "-P2", each.ECHO) for _ in range(3)]
     assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 3
     assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(90))
     assert anywhere.run("log", "n:*").out == ""
@@ -59,7 +59,7 @@ def test_a_failed_item_gets_one_line_and_no_mark_and_the_others_go_on(anywhere):
     assert story(anywhere) == ["failed", "exit 123"]
     assert jobs(anywhere)["n"]["runs"][0]["output"] == (
         done.err + "klock: n: 1 done now, 0 done before or by others, 2 failed, 0 left; the last to fail was '75': exit 75")
-    assert each.run(anywhere, [0, 3, 75], "echo").out == "3\n75\n"
+    assert each.run(anywhere, [0, 3, 75], each.ECHO).out == "3\n75\n"
 
 
 @everywhere
@@ -93,7 +93,7 @@ def test_a_blank_line_is_no_item_but_other_lines_keep_their_spaces(on_local):
 def test_a_busy_item_is_passed_over_awaited_and_done_if_its_holder_fails(anywhere):
     holder = anywhere.hold("n:a")
     other = await_output(each.start(anywhere, "b", "-c", GATED), "b")
-    call = await_output(each.start(anywhere, "abc", "echo"), "c")
+    call = await_output(each.start(anywhere, "abc", each.ECHO), "c")
     assert len(anywhere.state("n")["holders"]) == 2 and states(anywhere, "abd") == ["running", "running", "pending"]
     let_go(holder)
     await_output(call, "ca")
@@ -111,7 +111,7 @@ def test_a_call_that_leaves_items_to_others_gives_75_and_has_no_result(anywhere)
     done = each.run(anywhere, "ab", "-n", "-E", "0", "true")
     assert (done.status, done.err) == (0, "") and story(anywhere) == ["new"]
     assert each.run(anywhere, "ac", "-n", "-E", "0", "false").status == 123
-    done = each.run(anywhere, "ac", "--overdue", "0.1", "echo")
+    done = each.run(anywhere, "ac", "--overdue", "0.1", each.ECHO)
     assert (done.status, done.out) == (76, "c\n") and "n:a: overdue" in done.err
 
 
@@ -119,7 +119,7 @@ def test_a_call_that_leaves_items_to_others_gives_75_and_has_no_result(anywhere)
 def test_an_exclusive_holder_of_the_name_keeps_all_items_from_starting(anywhere):
     holder = anywhere.hold("n")
     assert [each.run(anywhere, "a", *words, "true").status for words in (["-n"], ["--overdue", "1ms"])] == [75, 76]
-    call = each.start(anywhere, "a", "echo")
+    call = each.start(anywhere, "a", each.ECHO)
     wait_until(lambda: anywhere.waiters("n"), what="it waits")
     let_go(holder)
     assert (call.wait(), call.out) == (0, "a\n")
@@ -139,11 +139,11 @@ def test_a_pause_lets_running_items_finish_and_starts_no_further_one(anywhere):
 @everywhere
 def test_marks_last_ten_years_and_those_of_a_round_thirty_days(anywhere):
     for words in [], ["--once", "k"], ["--once", "l", "--once-ttl", "2d"]:
-        assert each.run(anywhere, "a", *words, "echo").out == "a\n"
+        assert each.run(anywhere, "a", *words, each.ECHO).out == "a\n"
     assert [days_of_mark(anywhere, "a", key) for key in ("done", "k", "l")] == [3653, 30, 2]
     assert each.run(anywhere, "b", "--once-ttl", "1ms", "true").status == 0
     wait_until(lambda: states(anywhere, "b") == ["pending"], what="the mark has expired")
-    assert anywhere.run("once", "clear", "n:a", "done").status == 0 and each.run(anywhere, "a", "echo").out == "a\n"
+    assert anywhere.run("once", "clear", "n:a", "done").status == 0 and each.run(anywhere, "a", each.ECHO).out == "a\n"
 
 
 @everywhere
@@ -180,7 +180,7 @@ def test_nested_runs_join_the_holds_of_the_call_and_the_item(anywhere):
 
 @on("redlock", "plain")
 def test_a_store_without_shared_locks_refuses_as_for_a_reader(anywhere):
-    done = each.run(anywhere, "a", "echo")
+    done = each.run(anywhere, "a", each.ECHO)
     assert done.status == anywhere.run("run", "-s", "n", "true").status != 0 and done.out == ""
 
 
@@ -217,12 +217,12 @@ def test_a_run_removes_a_thousand_expired_marks_and_leaves_the_rest_to_later_run
 
 def test_a_paused_item_is_left_and_the_others_are_done(on_local):
     pause(on_local, "n:a")
-    done = each.run(on_local, "ab", "echo")
+    done = each.run(on_local, "ab", each.ECHO)
     assert (done.status, done.out) == (75, "b\n")
 
 
 def test_the_item_replaces_braces_in_arguments_and_in_a_shell_string(on_local):
-    assert each.run(on_local, ["x{}"], "echo", "{}.{}", "y").out == "x{}.x{} y\n"
+    assert each.run(on_local, ["x{}"], each.ECHO, "{}.{}", "y").out == "x{}.x{} y\n"
     assert each.run(on_local, "a", "-c", "echo {} $# $KLOCK_NAME; readlink /proc/self/fd/0").out == "a 1 n:a\n/dev/null\n"
 
 

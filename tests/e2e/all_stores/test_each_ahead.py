@@ -26,7 +26,7 @@ def held_items(klock):
 @on("local", "redis", "postgres", "sentinel", "cluster")
 def test_a_long_item_keeps_no_other_from_a_second_call(anywhere):
     first = await_output(each.start(anywhere, MANY, "-c", ONE_IS_LONG), ["long"])
-    second = each.start(anywhere, MANY, "echo")
+    second = each.start(anywhere, MANY, each.ECHO)
     await_output(second, MANY[101:])
     anywhere.let("long")
     assert [(call.wait(), call.err) for call in (first, second)] == [(0, "")] * 2 and first.out == "long\n"

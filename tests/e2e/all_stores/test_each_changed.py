@@ -27,7 +27,7 @@ def send(klock, name, text="", ns=10**18):
 
 
 def load(klock, items, *words):
-    done = each.run(klock, items, "--changed", *words, "echo")
+    done = each.run(klock, items, "--changed", *words, each.ECHO)
     assert (done.status, done.err) == (0, "")
     return "".join(done.out.split())
 
@@ -57,7 +57,7 @@ def test_the_key_of_a_mark_is_the_round_whatever_the_version(anywhere):
     assert keys_and_versions(anywhere, ["a", "old", "missing", "."]) == [("done", version) for version in versions]
     longest = "r" * 200
     assert keys_and_versions(anywhere, "a", "--once", longest) == [(longest, versions[0])]
-    assert each.run(anywhere, "a", "echo").out == "a\n"
+    assert each.run(anywhere, "a", each.ECHO).out == "a\n"
     assert [load(anywhere, "a", *words) for words in ([], ["--once", longest], ["--once", longest])] == ["", "a", ""]
     assert anywhere.run("once", "clear", "n:a", "done").status == 0 and load(anywhere, "a") == "a"
 
@@ -107,9 +107,9 @@ def test_a_missing_file_is_left_without_a_wait_and_anything_but_a_file_fails(any
     os.mkfifo(pathlib.Path(anywhere.directory, "fifo"))
     pathlib.Path(anywhere.directory, "loop").symlink_to("loop")
     anywhere.hold("n:x")
-    done = each.run(anywhere, "xay", "--changed", "echo")
+    done = each.run(anywhere, "xay", "--changed", each.ECHO)
     assert (done.status, done.out) == (75, "a\n") and "2 items are left: 'x' is missing" in done.err
-    done = each.run(anywhere, [".", "fifo", "loop"], "--changed", "echo")
+    done = each.run(anywhere, [".", "fifo", "loop"], "--changed", each.ECHO)
     assert (done.status, done.out) == (123, "")
     assert [line.split(": ")[3].split(" (")[0] for line in done.err.splitlines()] == ["it is not a regular file"] * 2 + ["cannot examine the file"]
     assert states(anywhere, ["x", ".", "a", "fifo", "loop"], "--changed") == ["pending"] * 2 + ["done"] + ["pending"] * 2
@@ -146,7 +146,7 @@ def start_stalled(klock, stalled, seconds, *options):
     trace = send(klock, "trace")
     send(klock, "a")
     klock.through = ["strace", "-f", "-o", trace, "-e", "trace=statx", "-e", f"inject=statx:delay_exit={seconds}s:when={stalled}"]
-    call = each.start(klock, "a", "--changed", *SHORT_LEASE, *options, "--store-timeout", "1", "echo", env={"ASAN_OPTIONS": "detect_leaks=0"})
+    call = each.start(klock, "a", "--changed", *SHORT_LEASE, *options, "--store-timeout", "1", each.ECHO, env={"ASAN_OPTIONS": "detect_leaks=0"})
     klock.through = []
     wait_until(lambda: "DELAYED" in trace.read_text(), timeout=20, what="the file system stalls")
     return call
@@ -194,7 +194,7 @@ def test_clear_removes_the_marks_of_the_listed_items_in_one_round(anywhere):
     assert (done.status, done.out, done.err) == (0, "cleared 2 of 3 items\n", "")
     assert states(anywhere, ["a", "b", odd]) == ["pending", "done", "pending"] and states(anywhere, ["a", odd], "--once", "k") == ["done"] * 2
     assert json.loads(each.run(anywhere, "bz", "--clear", "--once", "k", "--json").out) == {"cleared": 1, "items": 2}
-    assert each.run(anywhere, "ab", "echo").out == "a\n"
+    assert each.run(anywhere, "ab", each.ECHO).out == "a\n"
 
 
 @three_kinds

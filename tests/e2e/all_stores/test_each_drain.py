@@ -33,7 +33,7 @@ def check_drain(klock):
     assert (call.wait(), sorted(call.out.split())) == (75, ["a", "b"]) and states(klock, "abcd") == ["done"] * 2 + ["pending"] * 2
     assert call.err.count("\n") == 1 and "2 items are left: drained by " in call.err and ": new kernel" in call.err
     assert result(klock) == "2 left" and story(klock) == ["new"]
-    later = each.run(klock, "abcd", "echo")
+    later = each.run(klock, "abcd", each.ECHO)
     assert (later.status, later.out) == (0, "c\nd\n")
 
 

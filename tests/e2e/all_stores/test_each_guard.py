@@ -39,9 +39,9 @@ def test_max_hold_counts_anew_for_each_item(on_local):
 
 
 def test_each_item_gets_its_own_program_and_words_however_long_they_are(on_local):
-    assert each.run(on_local, ["echo", "basename", "dirname"], "--", "{}", "a/b").out == "a/b\nb\na\n"
+    assert each.run(on_local, [each.ECHO, "basename", "dirname"], "--", "{}", "a/b").out == "a/b\nb\na\n"
     items = ["a", "b" * 4000, "c", "d"]
-    assert each.run(on_local, items, "--once", "long", "echo", "{}" * 9).out.split() == [item * 9 for item in items]
+    assert each.run(on_local, items, "--once", "long", each.ECHO, "{}" * 9).out.split() == [item * 9 for item in items]
 
 
 @three_kinds
@@ -100,7 +100,7 @@ def test_an_item_that_succeeds_while_klock_is_frozen_gets_its_mark_when_klock_is
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM])
 def test_a_signal_to_the_guard_between_two_items_costs_no_item(anywhere, number):
     holder = anywhere.hold("n:b")
-    call = await_output(each.start(anywhere, "ab", "echo"), "a")
+    call = await_output(each.start(anywhere, "ab", each.ECHO), "a")
     wait_until(lambda: states(anywhere, "a") == ["done"], what="the first item is done")
     guard = idle_guards(call)[1]
     os.kill(guard, number)

@@ -50,7 +50,7 @@ def test_the_lease_is_renewed_while_the_last_report_stalls(behind):
 def test_over_a_narrow_link_each_item_is_done_once_and_little_is_sent_twice(behind, words):
     klock = behind(NarrowProxy, 125_000)
     items = [f"in/2027/01/orders-of-some-customer-{number}.csv" for number in range(1000)]
-    call = each.start(klock, items, "--no-sync", *words, "echo")
+    call = each.start(klock, items, "--no-sync", *words, each.ECHO)
     assert (call.wait(150), sorted(call.out.split())) == (0, sorted(items)), call.err
     assert klock.proxy.sent < 10_000_000 and set(each.states(klock.direct, items)) == {"done"}
 

@@ -136,7 +136,7 @@ def test_the_advice_for_an_item_that_is_the_program_says_so_and_offers_no_line_w
                                            ("head -c 1M /dev/zero >disk/ballast; true", 71)])
 def test_without_a_place_for_marks_no_item_starts_but_a_finished_batch_succeeds(host, fault, status):
     def call(items):
-        done = each.run(host.nobody, items, "echo", env={"XDG_STATE_HOME": "/var/lib/work/disk"})
+        done = each.run(host.nobody, items, each.ECHO, env={"XDG_STATE_HOME": "/var/lib/work/disk"})
         return done.status, done.out
 
     def administer(script):

@@ -40,7 +40,7 @@ def test_each_item_gets_a_file_and_a_failure_names_it_and_shows_its_last_lines(a
 def test_a_further_attempt_appends_and_never_gets_the_line_of_an_earlier_attempt(on_local):
     assert each.run(on_local, "a", "--record-output", "--output-dir", "logs", "-c", "echo first; exit 1").status == 123
     assert each.run(on_local, "a", "--record-output", "--output-dir", "logs", "false").status == 123 and outputs(on_local) == {"a": None}
-    assert each.run(on_local, "a", "--output-dir", "logs", "echo").status == 0 and files(on_local) == {"a.log": b"first\na\n"}
+    assert each.run(on_local, "a", "--output-dir", "logs", each.ECHO).status == 0 and files(on_local) == {"a.log": b"first\na\n"}
 
 
 @pytest.mark.every_case
@@ -78,7 +78,7 @@ def test_an_item_whose_file_cannot_be_opened_fails_without_starting_and_the_othe
 @pytest.mark.parametrize("directory", ["file", "file/logs"])
 def test_a_directory_that_cannot_be_created_fails_the_call(on_local, directory):
     on_local.let("file")
-    done = each.run(on_local, "a", "--output-dir", directory, "echo")
+    done = each.run(on_local, "a", "--output-dir", directory, each.ECHO)
     assert (done.status, done.out) == (73, "") and "Not a directory" in done.err and story(on_local) == ["failed", "exit 73"]
 
 

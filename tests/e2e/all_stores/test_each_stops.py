@@ -121,7 +121,7 @@ def test_after_the_death_of_a_process_the_name_is_held_until_the_item_has_stoppe
 @three_kinds
 def test_the_item_of_a_dead_host_is_taken_over(anywhere):
     dead = await_output(each.start(anywhere, "ab", *SHORT_LEASE, "-c", GATED), "a")
-    call = await_output(each.start(anywhere, "ab", "echo"), "b")
+    call = await_output(each.start(anywhere, "ab", each.ECHO), "b")
     pids = [dead.pid, *(one.pid for one in descendants(dead.pid))]
     for number in signal.SIGSTOP, signal.SIGKILL:
         for pid in pids if number == signal.SIGSTOP else reversed(pids):
@@ -143,7 +143,7 @@ def test_the_items_of_a_frozen_call_stop_before_the_name_passes_on(anywhere):
 
 def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgres, postgres):
     with PausingProxy(postgres, b"marked AS") as proxy:
-        call = each.start(on_postgres, "ab", "--max-failures", "1", "echo", env={"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{proxy.port}")})
+        call = each.start(on_postgres, "ab", "--max-failures", "1", each.ECHO, env={"KLOCK_URL": postgres.url.replace(f":{postgres.port}", f":{proxy.port}")})
         wait_until(proxy.holds.is_set, what="the release is on its way")
         call.send(signal.SIGTERM)
         assert holds_for(lambda: call.status is None, 0.5)
@@ -160,7 +160,7 @@ def test_a_mark_that_cannot_be_written_ends_the_call(on_local, local_directory):
 @pytest.mark.parametrize("how", ["fail", "local", "run"])
 def test_without_the_store_no_item_runs(on_redis, redis, how):
     redis.kill()
-    done = each.run(on_redis, "a", "--if-unavailable", how, "echo")
+    done = each.run(on_redis, "a", "--if-unavailable", how, each.ECHO)
     assert (done.status, done.out) == (69, "") and each.run(on_redis, "a", "--dry-run").status == 69
 
 
@@ -168,7 +168,7 @@ def test_without_the_store_no_item_runs(on_redis, redis, how):
 @pytest.mark.parametrize("how", ["fail", "wait"])
 def test_a_call_goes_on_after_an_outage_between_items(make_klock, redis, how):
     with PausingProxy(redis, b"{klock:n:b}:fence") as proxy:
-        call = each.start(make_klock(proxy.url), "abc", "--if-unavailable", how, "--store-timeout", "1", "echo")
+        call = each.start(make_klock(proxy.url), "abc", "--if-unavailable", how, "--store-timeout", "1", each.ECHO)
         wait_until(proxy.holds.is_set, what="the request is held back")
         assert holds_for(lambda: call.out == "a\n", 3)
         proxy.go_on.set()
@@ -179,7 +179,7 @@ def test_a_redis_user_who_may_only_lock_shares_items_and_obeys_a_pause(on_redis,
     redis.client().execute_command("ACL", "SETUSER", "u", "on", "nopass", *KEYS, *rights("lock"))
     user = make_klock(redis.url.replace("//", "//u@"))
     holders = [on_redis.hold("n:a"), on_redis.hold("n:b")]
-    call = await_output(each.start(user, "abc", "echo"), "c")
+    call = await_output(each.start(user, "abc", each.ECHO), "c")
     let_go(holders[0])
     await_output(call, "ca")
     pause(on_redis)

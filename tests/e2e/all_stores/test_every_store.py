@@ -217,5 +217,5 @@ def test_a_hold_remembers_its_store(store):
 
 @but_on_redlock
 def test_each_does_every_item_once(store):
-    calls = [each.run(store, items, "echo") for items in ("ab", "abc")]
+    calls = [each.run(store, items, each.ECHO) for items in ("ab", "abc")]
     assert [(call.status, call.out, call.err) for call in calls] == [(0, "a\nb\n", ""), (0, "c\n", "")]

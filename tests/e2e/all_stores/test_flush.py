@@ -86,7 +86,7 @@ def test_a_failed_flush_of_the_working_directory_gives_74_and_no_mark(odd):
 @everywhere
 def test_a_failed_flush_fails_the_item_and_the_call_goes_on(odd):
     fail_flush(odd)
-    call = each.run(odd, "ab", "echo")
+    call = each.run(odd, "ab", each.ECHO)
     assert (call.status, call.out, call.err.count("has failed: cannot flush")) == (123, "a\nb\n", 2)
     assert each.states(odd, "ab") == ["pending"] * 2
 
@@ -192,7 +192,7 @@ def test_items_go_on_starting_during_a_long_flush_and_get_no_mark_before_its_end
 
 @everywhere
 def test_with_max_failures_an_item_starts_only_when_the_one_before_has_its_mark(odd):
-    call = each.start(odd, "ab", "--max-failures", "1", "echo")
+    call = each.start(odd, "ab", "--max-failures", "1", each.ECHO)
     await_flush(odd)
     assert holds_for(lambda: call.out == "a\n", 0.5)
     odd.let("flushed")

@@ -21,8 +21,8 @@ NASTY = ["plain.csv", "two  words *", "it's \"so\"", "$(touch hacked);`touch hac
 @three_kinds
 def test_the_placeholders_and_the_options_of_xargs_and_parallel_work(anywhere):
     assert each.run(anywhere, ["in/a b.tar.gz"], "-r", "-j2", "printf", "%s|", "{.}", "{/}", "{//}", "{/.}").out == "in/a b.tar|a b.tar.gz|in|a b.tar|"
-    assert each.run(anywhere, "x", "-I", "%", "echo", "%-%", "{}", "{#}").out == "x-x {} {#}\n"
-    assert each.run(anywhere, "y", "-c", "echo").out == "\n"
+    assert each.run(anywhere, "x", "-I", "%", each.ECHO, "%-%", "{}", "{#}").out == "x-x {} {#}\n"
+    assert each.run(anywhere, "y", "-c", each.ECHO).out == "\n"
 
 
 @three_kinds

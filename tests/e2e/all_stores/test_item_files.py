@@ -2,14 +2,20 @@
 """A file is done only if this file was done."""
 import os
 import pathlib
+import re
+import signal
 
+import pytest
 from support import each, every_kind
 from support.each import await_output, states
 from support.every_kind import on
+from support.proc import wait_until
 from support.records import story
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 three_kinds = on("local", "redis", "postgres")
+MOST_COMPARED = 4 << 20
+WAIT = "echo {}; until test -e go; do sleep 0.02; done"
 
 
 def write(klock, name, text, seconds=1):
@@ -42,7 +48,7 @@ def test_another_file_under_a_done_name_fails_until_it_is_cleared_or_only_the_na
 def test_the_mark_notes_the_file_as_the_command_has_left_it(anywhere):
     for name in "ab":
         write(anywhere, name, "1")
-    assert each.run(anywhere, "abc", "-c", "case {} in b) rm b;; *) echo more >>{}; esac").status == 0
+    assert each.run(anywhere, "abc", "-c", "case {} in b) rm b;; *) echo rewritten >{}; esac").status == 0
     write(anywhere, "c", "was no file before its command")
     assert loads(anywhere, "abc") == (0, "")
     pathlib.Path(anywhere.directory, "a").unlink()
@@ -51,10 +57,140 @@ def test_the_mark_notes_the_file_as_the_command_has_left_it(anywhere):
 
 
 @three_kinds
+def test_a_file_of_the_same_size_is_done_only_with_the_same_content(anywhere):
+    write(anywhere, "a", "100.00")
+    write(anywhere, "b", "")
+    assert loads(anywhere, "ab") == (0, "100.00")
+    write(anywhere, "b", "", 2)
+    write(anywhere, "a", "900.00", 2)
+    assert states(anywhere, "ab") == ["pending", "done"] and loads(anywhere, "ab") == (123, "")
+    assert loads(anywhere, "ab", "--once", "done") == (0, "")
+    write(anywhere, "a", "100.00", 3)
+    assert loads(anywhere, "ab") == (0, "")
+
+
+@three_kinds
+def test_only_a_file_above_4_mib_needs_its_time(anywhere):
+    for seconds, status in (1, 0), (1, 0), (2, 123):
+        write(anywhere, "a", "x" * MOST_COMPARED, seconds)
+        write(anywhere, "b", "x" * (MOST_COMPARED + 1), seconds)
+        done = each.run(anywhere, "ab", "true")
+        assert done.status == status, done.err
+    assert "rsync -t" in done.err and states(anywhere, "ab") == ["done", "pending"]
+    write(anywhere, "a", "x" * (MOST_COMPARED - 1) + "y", 3)
+    assert states(anywhere, "a") == ["pending"]
+
+
+def test_an_unreadable_file_needs_its_time(host):
+    path = host.work / "a"
+    path.write_text("1")
+    for name, modes in ("never-read", (0o600, 0o644)), ("read-once", (0o644, 0o600)):
+        path.chmod(modes[0])
+        os.utime(path, (1, 1))
+        assert each.run(host.nobody, "a", "true", name=name).status == 0
+        path.chmod(modes[1])
+        assert each.run(host.nobody, "a", "false", name=name).status == 0
+        os.utime(path, (2, 2))
+        done = each.run(host.nobody, "a", "true", name=name)
+        assert done.status == 123 and "cannot compare" in done.err
+
+
+@three_kinds
+def test_a_file_is_read_only_when_its_content_matters_and_keeps_its_time_of_access(anywhere):
+    def reads(*words):
+        traced = anywhere.start_program("sh", "-c", 'echo data | strace -f -e trace=open,openat "$@" true', "sh", anywhere.path, "each", *words)
+        assert traced.wait(60) == 0, traced.err
+        return len(re.findall('"data", O_RDONLY', traced.err))
+
+    write(anywhere, "data", "1")
+    assert [reads("n"), reads("n"), reads("--changed", "m"), reads("--once", "done", "o")] == [1, 0, 0, 0]
+    write(anywhere, "data", "1", 2)
+    assert reads("n") == 1 and os.stat(f"{anywhere.directory}/data").st_atime == 2
+
+
+@three_kinds
+@pytest.mark.parametrize("before", ["half\n", "", "x" * MOST_COMPARED + "\n"], ids=["small", "empty", "large"])
+def test_a_file_that_grows_during_its_command_is_neither_done_nor_started_again(anywhere, before):
+    write(anywhere, "a", before)
+    write(anywhere, "b", "")
+    call = each.start(anywhere, "ab", "-c", WAIT)
+    await_output(call, "a")
+    with open(f"{anywhere.directory}/a", "a", encoding="ascii") as upload:
+        upload.write("rest\n")
+    anywhere.let("go")
+    assert call.wait(60) == 123 and "'a' has failed: the file has grown" in call.err
+    assert states(anywhere, "ab") == ["pending", "done"] and "grown" in anywhere.run("log", "n:a").out
+    assert loads(anywhere, "b") == (0, "") and story(anywhere)[0] == "failed", "its own mark does not end the failure"
+    assert [failure["item"] for failure in anywhere.state("n")["batch"]["failures"]] == ["a"]
+    again = each.run(anywhere, "ab", "cat")
+    assert (again.status, again.out, again.err) == (123, "", call.err)
+    assert each.run(anywhere, "a", "--clear").status == 0 and loads(anywhere, "a") == (0, before + "rest\n")
+    assert story(anywhere)[0] == "ok"
+
+
+@three_kinds
+def test_a_command_that_appends_to_its_item_needs_once_done(anywhere):
+    for name in "ab":
+        write(anywhere, name, "1")
+    append = ["--max-args", "2", "-c", 'echo "$@"; echo more >>a']
+    assert each.run(anywhere, "ab", *append).status == 123 and states(anywhere, "ab") == ["pending", "done"]
+    for out in "a b\n", "":
+        done = each.run(anywhere, "ab", "--once", "done", *append, name="m")
+        assert (done.status, done.out) == (0, out)
+
+
+@three_kinds
+@pytest.mark.parametrize("command", ["echo 22 >a", "echo 2 >a", "echo 2 >a; touch -d @1 a", "sed -i '$a2' a", "rm a; printf '1\\n2\\n' >a"])
+def test_a_file_that_its_command_rewrites_is_compared_with_what_the_command_left(anywhere, command):
+    write(anywhere, "a", "1\n")
+    assert each.run(anywhere, "a", "-c", f"sleep 0.02; {command}").status == 0
+    left = pathlib.Path(anywhere.directory, "a").read_text(encoding="ascii")
+    for text, state in (left, "done"), (left.replace("2", "3"), "pending"), ("1\n", "pending"):
+        write(anywhere, "a", text, 2)
+        assert states(anywhere, "a") == [state]
+
+
+@three_kinds
+def test_the_guard_of_a_killed_klock_notes_the_content_and_the_growth(anywhere):
+    for name in "ab":
+        write(anywhere, name, name + "\n")
+    call = await_output(each.start(anywhere, "ab", "-P2", "-c", WAIT + "; test {} = a || echo more >>b; echo end"), "ab")
+    call.send(signal.SIGSTOP)
+    anywhere.let("go")
+    wait_until(lambda: len(each.idle_guards(call)) == 3, what="the commands have ended")
+    call.send(signal.SIGKILL)
+    wait_until(lambda: not anywhere.leftovers(), timeout=30, what="the guards have ended")
+    write(anywhere, "a", "a\n", 2)
+    assert states(anywhere, "ab") == ["done", "pending"] and loads(anywhere, "b") == (123, "")
+
+
+def marks_in_store(klock, kind, sites):
+    prefix = klock.env.get("KLOCK_PREFIX")
+    if kind == "redis":
+        return len(sites(kind).client().keys(f"{{{prefix}n:*}}:once:*"))
+    if kind == "postgres":
+        return int(sites(kind).psql(f"SELECT count(*) FROM klock.marks WHERE lock LIKE '{prefix}n:%'"))
+    return len(list(pathlib.Path(klock.url.removeprefix("local:")).glob("*.once")))
+
+
+@three_kinds
+def test_with_changed_a_done_item_has_one_mark_and_a_cleared_one_none(anywhere, kind, sites):
+    for seconds, command, status in (1, "true", 0), (2, "false", 123), (3, "true", 0):
+        for name in "abc":
+            write(anywhere, name, name, seconds)
+        assert each.run(anywhere, "abc", "--changed", command).status == status
+        assert marks_in_store(anywhere, kind, sites) == 3
+    write(anywhere, "c", "c", 4)
+    assert each.run(anywhere, "abc", "--changed", "false").status == 123
+    assert each.run(anywhere, "abc", "--changed", "--clear").out == "cleared 2 of 3 items\n"
+    assert marks_in_store(anywhere, kind, sites) == 0
+
+
+@three_kinds
 def test_a_file_that_another_call_is_moving_is_no_other_file(anywhere):
     write(anywhere, "a", "1")
     first = await_output(each.start(anywhere, "a", "-c", "echo started; until test -e go; do sleep 0.02; done; mv a moved"), ["started"])
-    second = await_output(each.start(anywhere, "ab", "echo"), "b")
+    second = await_output(each.start(anywhere, "ab", each.ECHO), "b")
     anywhere.let("go")
     assert (first.wait(), second.wait(), second.out) == (0, 0, "b\n")
 
@@ -76,7 +212,7 @@ def test_calls_that_race_for_new_versions_load_each_once(anywhere):
     for seconds in 1, 2:
         for name in names:
             write(anywhere, name, name + "\n", seconds)
-        calls = [each.start(anywhere, names, "--changed", "--no-sync", "-P2", "echo") for _ in range(3)]
+        calls = [each.start(anywhere, names, "--changed", "--no-sync", "-P2", each.ECHO) for _ in range(3)]
         assert [call.wait(60) for call in calls] == [0] * 3 and sorted("".join(call.out for call in calls).split()) == sorted(names)
 
 

@@ -19,9 +19,9 @@ def mark_as_earlier_release(klock, lock, key="done"):
 
 @three_kinds
 def test_padding_and_a_leading_dot_make_no_other_item(anywhere):
-    assert each.run(anywhere, [" 9", "a", "./a"], "echo").out == " 9\na\n"
-    assert each.run(anywhere, ["  9", " 10", ".//a", "./b"], "echo").out == " 10\n./b\n"
-    assert each.run(anywhere, b" 9\0./9\0", "-0", "echo").out == " 9\n"
+    assert each.run(anywhere, [" 9", "a", "./a"], each.ECHO).out == " 9\na\n"
+    assert each.run(anywhere, ["  9", " 10", ".//a", "./b"], each.ECHO).out == " 10\n./b\n"
+    assert each.run(anywhere, b" 9\0./9\0", "-0", each.ECHO).out == " 9\n"
     assert each.run(anywhere, ["10", "b"], "--clear").out == "cleared 2 of 2 items\n"
     assert states(anywhere, ["./9", " 10", "./b"]) == ["done", "pending", "pending"]
 
@@ -36,7 +36,7 @@ def test_an_item_is_steered_by_any_spelling(anywhere):
             done = anywhere.run(*words)
             assert done.status == 0, done.err
             said += done.err
-    assert call.wait() == 123 and each.run(anywhere, [" a", "x://ann:new@h?k=1"], "echo").status == 75
+    assert call.wait() == 123 and each.run(anywhere, [" a", "x://ann:new@h?k=1"], each.ECHO).status == 75
     assert anywhere.run("resume", "n:a", "n:x://ann:s3cret@h?k=1").status == 0
     assert each.run(anywhere, [" a", "x://ann:new@h?k=1"], "true").status == 0
     assert "s3cret" not in said + anywhere.run("log", "--json").out + anywhere.run("jobs", "--json").out
@@ -67,7 +67,7 @@ def test_only_the_command_and_a_dry_run_get_the_secrets_of_a_url(anywhere, kind,
 @three_kinds
 def test_a_new_password_repeats_no_work_but_a_new_token_does(anywhere):
     assert each.run(anywhere, ["x://ann:1@h/a", "x://h/b?password=1", "x://h/c?token=1"], "true").status == 0
-    assert each.run(anywhere, ["x://ann:2@h/a", "x://h/b?password=2", "x://h/c?token=2", "x://bob:1@h/a"], "echo").out == "x://h/c?token=2\nx://bob:1@h/a\n"
+    assert each.run(anywhere, ["x://ann:2@h/a", "x://h/b?password=2", "x://h/c?token=2", "x://bob:1@h/a"], each.ECHO).out == "x://h/c?token=2\nx://bob:1@h/a\n"
 
 
 @three_kinds
@@ -75,16 +75,16 @@ def test_the_marks_of_earlier_releases_count_until_they_are_cleared(anywhere):
     for lock in "./a", "b", "%20%207", "x://ann:pw@h":
         mark_as_earlier_release(anywhere, lock)
     items = ["a", "./b", "  7", "x://ann:pw@h"]
-    assert each.run(anywhere, [*items, "new"], "echo").out == "new\n" and states(anywhere, items) == ["done"] * 4
+    assert each.run(anywhere, [*items, "new"], each.ECHO).out == "new\n" and states(anywhere, items) == ["done"] * 4
     assert each.run(anywhere, items, "--clear").out == "cleared 4 of 4 items\n"
     assert anywhere.run("once", "show", "n:x://ann:pw@h", "done").status == 1
-    assert each.run(anywhere, items, "echo").out.splitlines() == items
+    assert each.run(anywhere, items, each.ECHO).out.splitlines() == items
 
 
 @three_kinds
 def test_the_pause_of_an_earlier_release_counts_until_it_is_resumed(anywhere):
     pause(anywhere, "n:./b")
-    call = each.run(anywhere, "ab", "echo")
+    call = each.run(anywhere, "ab", each.ECHO)
     assert (call.status, call.out) == (75, "a\n") and anywhere.state("n:b")["paused"]
     call = await_output(each.start(anywhere, ["c", *range(40), "b"], "--no-sync", "-c", "case $1 in [bc]) ;; *) exit; esac; " + GATED), "c")
     assert anywhere.run("resume", "n:b").status == 0 and anywhere.run("run", "-n", "n:./b", "true").status == 0
@@ -109,7 +109,7 @@ def test_two_urls_that_differ_only_in_their_password_are_refused(anywhere):
             done = each.run(anywhere, ["a", *urls], *words)
             assert (done.status, done.out) == (65, "") and "line 3" in done.err and "host/a" not in done.err
     near = ["https://api:one@host/a", " https://api:one@host/a", "https://bob:two@host/a", "https://api:two@host/b"]
-    assert each.run(anywhere, near, "echo").out.splitlines() == [near[0], *near[2:]]
+    assert each.run(anywhere, near, each.ECHO).out.splitlines() == [near[0], *near[2:]]
 
 
 @three_kinds

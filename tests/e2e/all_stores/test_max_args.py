@@ -16,7 +16,7 @@ def test_the_items_of_a_command_succeed_or_fail_together(anywhere):
     first = each.run(anywhere, "abcde", "--max-args", "2", "-c", 'echo "$@"; test $1 != c')
     assert (first.status, first.out) == (123, "a b\nc d\ne\n") and first.err.count("\n") == 1
     assert "'c' and 1 more have failed: exit 1" in first.err
-    assert each.run(anywhere, "abcdef", "-n3", "echo").out == "c d f\n"
+    assert each.run(anywhere, "abcdef", "-n3", each.ECHO).out == "c d f\n"
 
 
 @pytest.mark.every_case

@@ -52,6 +52,9 @@ MADE = {
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once/*", NOBODY, 0o600),
     ],
+    "other_hosts.cpp": [
+        ("nobody", "echo a | klock each n true; look", f"{STATE}/hosts", NOBODY, 0o600),
+    ],
     "newest_file.cpp": [
         ("nobody", f"{GROUP} --latest n true; look", "group/new/*.last", NOBODY, 0o1664),
     ],
@@ -97,6 +100,7 @@ IN_THE_WAY = {
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
     "accounts.cpp": [(f"{ACCOUNTS}/notes", "klock run n true; klock jobs")],
+    "emptied_output.cpp": [],  # it only asks how the standard output was opened
     "hold_label.cpp": [],  # its files are in memory
     "caller_stderr.cpp": [],  # it creates no file: see scripts/test_keeper_messages.py
 }

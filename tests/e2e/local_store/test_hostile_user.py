@@ -106,7 +106,7 @@ def test_whoever_creates_roots_entry_first_can_neither_refuse_its_job_nor_pause_
     shutil.copytree(host.path(f"{STATE}/once"), host.path(f"{ACCOUNTS}/0/once"))
     shell(host.root, f"chown -R {DAEMON} {ACCOUNTS}/0; chmod -R a+rX {ACCOUNTS}/0")
     assert gets(host.nobody)
-    done = does(host.root, "run", "--once", "k", "n", "echo", "ran")
+    done = does(host.root, "run", "--job", "own", "--once", "k", "n", "echo", "ran")
     assert (done.out, done.err) == ("ran\n", "")
     does(host.root, "pause", "n", "--for", "1h")
     assert not gets(host.nobody)

@@ -99,7 +99,7 @@ def test_status_shows_the_progress_and_the_failures_of_a_users_batch(host, root,
 def test_root_drains_a_users_call_and_waits_for_no_reader(host, root, ann):
     reader = host.daemon.hold("n", "-s")
     host.daemon.hold("n:b")
-    call = each.await_output(each.start(ann, "ab", "echo"), "a")
+    call = each.await_output(each.start(ann, "ab", each.ECHO), "a")
     assert each.drain(host.daemon).status == 77
     assert each.drain(root, "-m", "reboot").status == 0
     assert call.wait() == 75 and "drained by root@" in call.err
@@ -148,25 +148,27 @@ def test_roots_pause_waits_for_a_users_job(root, ann, words, argument):
 
 
 def test_root_pauses_an_item_of_a_users_batch_as_it_is_listed(root, ann):
-    assert each.run(ann, "a", "echo").status == 0
+    assert each.run(ann, "a", each.ECHO).status == 0
     does(root, "pause", "n:./b c", "--for", "1h")
-    call = each.run(ann, ["b c", "d"], "echo")
+    call = each.run(ann, ["b c", "d"], each.ECHO)
     assert (call.status, call.out) == (75, "d\n")
 
 
 def test_root_by_hand_does_not_repeat_a_users_work_but_roots_cron_job_runs(root, ann):
     does(ann, *ONCE)
-    assert each.run(ann, "ab", "echo", name="batch").status == 0
+    assert each.run(ann, "ab", each.ECHO, name="batch").status == 0
+    for name in "n", "batch":
+        does(root, "run", name, "true")  # Root has jobs of these names too.
     admin = with_env(root, SUDO_USER="admin")
     assert "by the user nobody" in does(admin, *ONCE, status=77).err
-    call = each.run(admin, "abc", "echo", name="batch")
+    call = each.run(admin, "abc", each.ECHO, name="batch")
     assert (call.status, call.out) == (77, "c\n") and "by the user nobody" in call.err
     assert rows(root, "--failed") == {}
     terminal, side = pty.openpty()
     at_terminal = root.run(*ONCE, stderr=open(side, "wb"))
     assert (at_terminal.status, at_terminal.out) == (77, "") and b"nobody" in os.read(terminal, 1000)
     os.close(terminal)
-    assert does(root, *ONCE).out == "ran\n" and each.run(root, "abc", "echo", name="batch").out == "a\nb\n"
+    assert does(root, *ONCE).out == "ran\n" and each.run(root, "abc", each.ECHO, name="batch").out == "a\nb\n"
     assert does(admin, *ONCE).out == ""
 
 
@@ -190,7 +192,7 @@ def test_a_mark_counts_for_no_other_user(host, root, ann):
 
 def test_other_users_can_read_nothing_of_a_job(host, root):
     web = account(host, 7301)
-    for user in web, root:
+    for user in root, web:
         does(user, "run", "--expect", "1h", "--once", "s3cret", "-m", "s3cret", "s3cret", "true")
     does(web, "pause", "s3cret", "--for", "1h")
     found = shell(host.daemon, f"find {ACCOUNTS} -ls -type f -exec cat {{}} + 2>/dev/null || true").out
@@ -227,7 +229,8 @@ def test_directories_that_do_not_answer_are_named_together_and_hide_no_others(ho
         listed = does(root, "jobs", "--json")  # One after another, they would take a minute.
         assert [job["name"] for job in json.loads(listed.out)] == ["n", "own"] and listed.err.count("does not answer") == 30
         assert does(root, "jobs", "--check", "b*", status=1).out.count("cannot be checked") == 30
-        by_hand = does(with_env(root, SUDO_USER="admin"), *ONCE)
+        does(root, *ONCE, status=77)
+        by_hand = does(with_env(root, SUDO_USER="admin"), "run", "--once", "today", "own", "echo", "ran")
         assert by_hand.out == "ran\n" and "does not answer" in by_hand.err
     finally:
         server.send(signal.SIGCONT)

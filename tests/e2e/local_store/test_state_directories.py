@@ -49,7 +49,7 @@ def test_a_run_of_root_creates_the_sticky_directory(shared):
 def test_an_account_without_a_home_keeps_its_marks_and_failures(shared, home):
     web = account(shared, WEB, home)
     assert [does(web, *ONCE).out for _ in range(2)] == ["ran\n", ""]
-    assert [each.run(web, "ab", "echo", name="batch").out for _ in range(2)] == ["a\nb\n", ""]
+    assert [each.run(web, "ab", each.ECHO, name="batch").out for _ in range(2)] == ["a\nb\n", ""]
     assert does(web, "run", "--expect", "1h", "backup", "false", status=1).err == ""
     assert rows(web, "--failed") == {(None, "backup"): "failed"}
     assert announced(shared, WEB) == [f"{ACCOUNTS}/{WEB}/klock"]
@@ -82,7 +82,7 @@ def test_an_unmounted_home_gives_a_refusal_and_no_new_directory(shared):
 @pytest.mark.parametrize("home", ["/usr", None, "/dev/null"])
 def test_without_any_place_only_plain_runs_work(host, home):
     web = account(host, WEB, home)
-    for refused in web.run(*ONCE), each.run(web, "a", "echo"), web.run("pause", "n", "--for", "1h"):
+    for refused in web.run(*ONCE), each.run(web, "a", each.ECHO), web.run("pause", "n", "--for", "1h"):
         assert (refused.status, refused.out) == (77, "") and f"install -d -m 1777 {ACCOUNTS}" in refused.err
     assert (finding(web)["severity"], web.run("doctor").status) == ("danger", 2)
     plain, watched = does(web, "run", "n", "echo", "ran"), does(web, "run", "--expect", "1h", "n", "echo", "ran")
@@ -168,9 +168,9 @@ def test_work_that_another_own_directory_has_marked_is_refused(cron, login):
 
 
 def test_items_that_another_own_directory_has_marked_are_left_and_the_others_run(cron, login):
-    assert each.run(cron, "ac", "echo").status == 0
+    assert each.run(cron, "ac", each.ECHO).status == 0
     assert state_of(NOBODY) in each.run(login, "abcd", "--dry-run").err
-    call = each.run(login, "abcd", "-E", "0", "echo")
+    call = each.run(login, "abcd", "-E", "0", each.ECHO)
     assert (call.status, call.out) == (77, "b\nd\n")
     assert "2 items are left: 'a' is marked" in call.err and state_of(NOBODY) in call.err and call.err.count("\n") == 1
 
@@ -179,22 +179,22 @@ def test_the_manuals_steps_unite_a_batch_that_two_directories_have_shared(cron, 
     assert [each.run(user, items, "true", name="import").status for user, items in ((login, "ab"), (cron, "abcd"))] == [0, 77]
     steps = MANUAL.read_text().partition("move the marks of one to the other:")[2].split("```")[1].removeprefix("sh")
     shell(login, "printf '%s\\n' a b c d >files" + steps)
-    call = each.run(cron, "abcd", "echo", name="import")
+    call = each.run(cron, "abcd", each.ECHO, name="import")
     assert (call.status, call.out) == (0, "")
 
 
 def test_an_item_that_the_other_directory_marks_during_the_call_is_not_done_twice(shared, cron, login):
     call = each.await_output(each.start(login, "ab", "-c", each.GATED), "a")
-    assert each.run(cron, "b", "echo").out == "b\n"
+    assert each.run(cron, "b", each.ECHO).out == "b\n"
     (shared.work / "a").touch()
     assert (call.wait(), call.out) == (77, "a\n")
 
 
 def test_with_changed_only_the_marked_version_is_refused(shared, cron, login):
     (shared.work / "f").write_text("one")
-    assert [each.run(user, "f", "--changed", "echo").status for user in (cron, login)] == [0, 77]
+    assert [each.run(user, "f", "--changed", each.ECHO).status for user in (cron, login)] == [0, 77]
     (shared.work / "f").write_text("three")
-    assert [each.run(user, "f", "--changed", "echo").status for user in (login, cron)] == [0, 77]
+    assert [each.run(user, "f", "--changed", each.ECHO).status for user in (login, cron)] == [0, 77]
 
 
 def test_a_directory_under_two_paths_is_one(shared, cron):
@@ -213,7 +213,7 @@ def test_a_removed_directory_refuses_nothing(shared, cron, login):
 
 def test_a_drain_from_a_shell_reaches_the_call_of_cron(shared, cron, login):
     shared.root.hold("n:b")
-    call = each.await_output(each.start(cron, "ab", "echo"), "a")
+    call = each.await_output(each.start(cron, "ab", each.ECHO), "a")
     assert each.drain(login).status == 0
     assert call.wait() == 75 and "drained by nobody@" in call.err
 

@@ -89,7 +89,7 @@ def test_marks_under_an_old_number_refuse_marked_work_until_they_are_renamed(hos
     does(root, "run", "own", "true")
     web = account(host, 7302)
     assert does(web, "run", "plain", "echo", "ran").out == "ran\n"
-    for refused in each.run(web, "a", "echo"), each.run(web, "a", "--dry-run"), web.run("run", "--dry-run", *ONCE[1:]), web.run(*ONCE):
+    for refused in each.run(web, "a", each.ECHO), each.run(web, "a", "--dry-run"), web.run("run", "--dry-run", *ONCE[1:]), web.run(*ONCE):
         assert refused.status == 77 and "ran\n" not in refused.out and f"mv -T {ACCOUNTS}/{old}" in refused.err
     shell(root, refused.err.partition("as root: ")[2].partition(";")[0])
     assert does(web, *ONCE).out == ""
@@ -100,7 +100,7 @@ def test_marks_under_an_old_number_refuse_marked_work_beside_a_new_entry_too(hos
     does(account(host, 7301), *ONCE)
     does(web, "run", "plain", "true")
     shell(root, f"chown -R 7302 {ACCOUNTS}/7301")
-    for refused in each.run(web, "a", "echo"), each.run(web, "a", "--dry-run"), web.run("run", "--dry-run", *ONCE[1:]), web.run(*ONCE):
+    for refused in each.run(web, "a", each.ECHO), each.run(web, "a", "--dry-run"), web.run("run", "--dry-run", *ONCE[1:]), web.run(*ONCE):
         assert refused.status == 77 and f"{ACCOUNTS}/7301" in refused.err
     assert does(web, "run", "--expect", "1d", "plain", "true").err == ""
 

@@ -43,7 +43,7 @@ def test_each_item_hears_of_a_stop_although_its_lease_is_long(on_postgres):
 @pytest.mark.deep
 def test_calls_that_wait_for_an_item_keep_to_the_budget_and_outlast_a_crash(on_postgres, postgres):
     holder = on_postgres.hold("n:a", "--ttl", "1h")
-    calls = [each.start(on_postgres, "a", "--ttl", "1h", "echo") for _ in range(30)]
+    calls = [each.start(on_postgres, "a", "--ttl", "1h", each.ECHO) for _ in range(30)]
     wait_until(lambda: len(on_postgres.state("n")["holders"]) == 30, timeout=20, what="all have begun")
     wait_until(lambda: holds_for(lambda: int(postgres.psql(KEPT)) <= 20 + 1, 2), timeout=20, what="only holders stay connected")
     postgres.crash()
@@ -53,7 +53,7 @@ def test_calls_that_wait_for_an_item_keep_to_the_budget_and_outlast_a_crash(on_p
 
 
 def test_behind_a_pooler_two_calls_do_each_item_once(on_pgbouncer):
-    calls = [each.start(on_pgbouncer, range(40), "-P2", "echo") for _ in range(2)]
+    calls = [each.start(on_pgbouncer, range(40), "-P2", each.ECHO) for _ in range(2)]
     assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 2
     assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(40))
 

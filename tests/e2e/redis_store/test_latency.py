@@ -76,7 +76,7 @@ def test_a_lock_granted_to_the_last_attempt_is_not_left_behind(make_klock, redis
 def test_eight_calls_of_a_batch_lose_few_races_for_its_items(make_klock, redis):
     with Proxy(redis, 0.05) as proxy:
         klock = make_klock(proxy.url)
-        calls = [each.start(klock, range(40), "echo") for _ in range(8)]
+        calls = [each.start(klock, range(40), each.ECHO) for _ in range(8)]
         assert [(call.wait(60), call.err) for call in calls] == [(0, "")] * 8
     assert sorted(int(line) for call in calls for line in call.out.split()) == list(range(40))
     scripts = sum(one["calls"] for name, one in redis.client().info("commandstats").items() if name.startswith("cmdstat_eval"))

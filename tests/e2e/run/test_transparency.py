@@ -5,10 +5,11 @@ import pathlib
 import shlex
 import shutil
 import subprocess
+import tempfile
 from typing import NamedTuple
 
 import pytest
-from support.ordinary_lines import COMMANDS, ODD, PLAIN, PLAIN_COMMANDS, STRINGS, make_files
+from support.ordinary_lines import COMMANDS, ODD, PLAIN, PLAIN_COMMANDS, REDIRECTIONS, STRINGS, make_files
 from support.proc import SLOW
 
 pytestmark = pytest.mark.every_case
@@ -27,6 +28,7 @@ DIFFERENCES = {
     "a pipeline into grep -q is refused": ("if zcat app.log.gz | grep -q ERROR; then echo found; fi", MARKED, BOTH, 64, ""),
     "a pipeline gets the extensions of bash": (r"echo $'a' '\x41' | cat", MARKED, ("dash",), 0, "a A\n"),
     "an item that klock cannot quote fails": ("echo `wc -l <{}`", ("each",), BOTH, 123, ""),
+    "an item that has only grown fails": ("echo 3,eve >>{}; echo done", ("each",), BOTH, 123, "done\n"),
     "the braces of find need -I": ("find . -name none -exec rm {} +", ("each",), BOTH, 64, ""),
 }
 
@@ -48,9 +50,8 @@ def pattern(tmp_path_factory):
 @pytest.fixture
 def attempt(on_local, pattern):
     """attempt(shell, argv, stdin) runs `argv` in a fresh copy of the files, which is always at the same path."""
-    work = pathlib.Path(on_local.directory, "work")
-
-    def run(shell, argv, stdin=""):
+    def run(shell, argv, stdin="", directory=on_local.directory):
+        work = pathlib.Path(directory, "work")
         shutil.rmtree(work, ignore_errors=True)
         shutil.copytree(pattern, work)
         env = {**on_local.env, "SHELL": f"/bin/{shell}", "PATH": f"{work}/bin:{on_local.env['PATH']}"}
@@ -98,9 +99,32 @@ def test_a_command_does_the_same_as_without_klock(on_local, attempt, words):
         assert_same(on_local, attempt, shell, item, shlex.join(filled), ["--", *words], ["--", *filled])
 
 
+@pytest.fixture
+def lasting():
+    """A directory that is not for temporary files."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        yield directory
+
+
+@pytest.mark.parametrize("script", REDIRECTIONS, ids=range(len(REDIRECTIONS)))
+def test_a_redirection_does_the_same_as_without_klock(on_local, attempt, lasting, script):
+    wanted = attempt("dash", ["dash", "-c", script.replace("LINE", f"wc -l {PLAIN}")], "", lasting)
+    for way, words in WAYS.items():
+        line = shlex.join([on_local.path, *words, way, "wc", "-l", *([] if way == "each" else [PLAIN])])
+        assert attempt("dash", ["dash", "-c", script.replace("LINE", line)], PLAIN, lasting) == wanted, way
+
+
+@pytest.mark.parametrize("line, status", [("run n words", 0), ("run --once k n true", 0), ("run --once k --output all n words", 0),
+                                          ("run --once k --dry-run n words", 0), ("each n true", 0), ("each --output all n words", 0),
+                                          ("each --output-dir all n words", 0), ("each --dry-run n words", 0), ("each --clear n", 1),
+                                          ("each --drain n", 1), ("each n words", 64), ("run --once k n words", 64)])
+def test_only_marked_work_that_writes_to_an_emptied_file_is_refused(on_local, attempt, lasting, line, status):
+    assert attempt("dash", ["dash", "-c", f'"$0" {line} >out', on_local.path], PLAIN, lasting).status == status
+
+
 @pytest.mark.parametrize("text, ways, shells, status, out", DIFFERENCES.values(), ids=range(len(DIFFERENCES)))
 def test_an_intended_difference_concerns_only_its_ways(on_local, attempt, text, ways, shells, status, out):
-    filled = text.replace("<{}", "<" + shlex.quote(ODD))
+    filled = text.replace("<{}", "<" + shlex.quote(ODD)).replace(">{}", ">" + shlex.quote(ODD))
     for shell in shells:
         direct = attempt(shell, [f"/bin/{shell}", "-c", filled])
         assert (direct.status, direct.out) != (status, out.encode())

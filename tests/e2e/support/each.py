@@ -5,6 +5,7 @@ import tempfile
 
 from .proc import children, wait_until
 
+ECHO = "/bin/echo"  # With the word echo, a line is only a preview.
 # Prints its item, and ends when a file of that name exists. So the items . and .. end at once.
 GATED = 'echo "$KLOCK_ITEM"; until test -e "$KLOCK_ITEM"; do sleep 0.02; done'
 STUBBORN = "trap '' TERM; " + GATED

@@ -4,7 +4,7 @@ import pathlib
 import subprocess
 
 TOP = pathlib.Path(__file__).resolve().parents[3]
-COMMIT = "01028c0a539d568f90a7b5690a5f76d8422c3193"  # 0.6.0; a server gives out a commit only for its whole id
+COMMIT = "4824e2b449c290a645a3fad028cfdba9572b5717"  # 0.7.0; a server gives out a commit only for its whole id
 
 # Only the compiler's time counts, so it does not optimise.
 OPTIONS = ["-GNinja", "-DCMAKE_BUILD_TYPE=None", "-DCMAKE_CXX_FLAGS=-O0"]

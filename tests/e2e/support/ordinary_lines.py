@@ -103,6 +103,14 @@ STRINGS = [
     "sort {} | uniq; echo 'a | grep -q b'",
     "sh -c 'zcat app.log.gz | grep -q ERROR' && echo found | cat",
     "case a in b|grep) ;; *) grep -q ann {} && echo found;; esac",
+    # Near a file that has only grown
+    "sed -i '$a3,eve' {}",
+    "{ cat {}; echo 3,eve; } >new && mv new {}",
+    "text=$(cat {}); printf '# checked\\n%s\\n' \"$text\" >{}",
+    "cat {} >>app.log",
+    "truncate -s 8 {}",
+    "touch -d tomorrow {}",
+    "chmod 0 {}; ls -l {} | cut -c1-10; chmod 644 {}",
     # Near ssh
     "grep -c ssh {} app.log",
     "ssh {} echo up",
@@ -126,6 +134,8 @@ COMMANDS = [
     ["awk", "-F,", "{ print $2 }", "{}"],
     ["cat", "app.log.gz", "{}"],
     ["job.sh", "{}"],
+    ["echo", "words", "{}"],
+    ["env", "echo", "-n", "{}"],
     # Shells that the user starts
     ["sh", "-c", 'wc -l <"$1"', "_", "{}"],
     ["sh", "-c", 'false | cat "$0"', "{}"],
@@ -151,4 +161,24 @@ PLAIN_COMMANDS = [
     ["timeout", "60", "sh", "-c", "wc -l {} '{}' \"{}\""],
     ["docker", "run", "--entrypoint", "sh", "image", "-c", "wc -l {}"],
     ["ssh", "db1", "wc -l {}"],
+]
+
+# Ways to keep the output of LINE that come near the refused `LINE >FILE`. They run in a directory that is not temporary.
+REDIRECTIONS = [
+    "LINE >>out",
+    "LINE >out 2>&1",
+    "LINE >out 2>out",
+    "LINE 2>out",
+    "LINE | cat >out",
+    "LINE >/dev/null",
+    "LINE >&- 2>/dev/null || true",
+    "LINE >job.log",
+    "LINE >job.log.2027-01-09 2>errors",
+    "{ echo header; LINE; } >out",
+    "echo \"$(LINE)\" >out",
+    "mkfifo pipe; cat pipe >out & LINE >pipe; wait; rm pipe",
+    "exec 3>gone 4<gone; rm gone; LINE >&3; cat <&4",
+    "file=$(mktemp -p /tmp); LINE >$file; cat $file; rm $file",
+    "file=$(mktemp -p /var/tmp); LINE >$file; cat $file; rm $file",
+    "mkdir scratch; ln -s scratch link; export TMPDIR=$PWD/link/; LINE >scratch/out; rm link",
 ]

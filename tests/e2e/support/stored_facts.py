@@ -57,7 +57,7 @@ def part(found, *fields):
 @fact
 class Mark:
     def make(store):
-        for klock in store.klock, *store.other_users[:1]:
+        for klock in *store.other_users[:1], store.klock:
             do(klock, "run", "--once", "2027-01", "-m", MESSAGE, "invoices", "true")
 
     def check(store, _):
@@ -108,7 +108,7 @@ class MarksOfItems:
 
     def check(store, _):
         def printed(items, *words):
-            done = each.run(store.klock, items, *words, "echo", name="import")
+            done = each.run(store.klock, items, *words, each.ECHO, name="import")
             assert done.status == 0, done.err
             return done.out.splitlines()
 
@@ -154,8 +154,57 @@ class NotesOfFiles:
         assert [failure["item"] for failure in store.klock.state("inbox")["batch"]["failures"]] == ["kept.csv"]
         shell(store.klock, NotesOfFiles.WRITE)
         assert (states(), states("--changed")) == (["done", "pending"], ["done", "done"])
+        shell(store.klock, "touch kept.csv")
+        assert states()[0] == "done"
         shell(store.klock, "echo longer >kept.csv; rm moved.csv")
         assert states() == states("--changed") == ["pending", "done"]
+
+
+@fact
+class ContentsOfFiles:
+    WRITE = "echo 100 >rates.csv; echo half >upload.csv; touch -d @1798761600.25 rates.csv upload.csv"
+    FILES = ["rates.csv", "upload.csv"]
+
+    def make(store):
+        needs(store.klock, "each", "--no-run-if-empty")
+        shell(store.klock, ContentsOfFiles.WRITE)
+        if each.run(store.klock, ContentsOfFiles.FILES, "-c", "test {} = rates.csv || echo rest >>{}", name="rates").status == 0:
+            raise Lacking
+
+    def check(store, _):
+        assert [failure["item"] for failure in store.klock.state("rates")["batch"]["failures"]] == ["upload.csv"]
+        for script, wanted in (":", "done"), ("touch rates.csv upload.csv", "done"), ("echo 900 >rates.csv; echo rest >>upload.csv", "pending"):
+            shell(store.klock, f"{ContentsOfFiles.WRITE}; {script}")
+            assert each.run(store.klock, ContentsOfFiles.FILES, "--dry-run", name="rates").out.split()[::2] == [wanted] * 2
+
+
+@fact
+class MarksOfEcho:
+    def make(store):
+        needs(store.klock, "each", "--once")
+        assert each.run(store.klock, "a", "echo", name="preview").status == 0
+        if each.run(store.klock, "a", "--dry-run", name="preview").out.startswith("done"):
+            raise Lacking
+
+    def check(store, _):
+        assert [each.run(store.klock, "a", command, name="preview").out for command in ("echo", "printf")] == ["", "a"]
+
+
+@fact
+class MarksOfJobs:
+    WORK = {"program": ["true"], "string": ["-c", "exit 0"]}
+
+    def make(store):
+        for key, command in MarksOfJobs.WORK.items():
+            do(store.klock, "run", "--job", "export:db1", "--once", key, "warehouse", *command)
+        if store.klock.run("run", "--dry-run", "--job", "vacuum", "--once", "program", "warehouse", "false").status == 0:
+            raise Lacking
+
+    def check(store, _):
+        for key, command in MarksOfJobs.WORK.items():
+            do(store.klock, "run", "--job", "export:db1", "--once", key, "warehouse", "false")
+            do(store.klock, "run", "--job", "export:db2", "--once", key, "warehouse", *command)
+            do(store.klock, "run", "--job", "vacuum", "--once", key, "warehouse", "false", status=78)
 
 
 @fact
@@ -168,7 +217,7 @@ class StartOfAnItem:
 
     def check(store, _):
         assert shown(store.klock, "once", "show", "restore:./dump", "done")["completed"]
-        assert each.run(store.klock, ["dump"], "echo", name="restore").out == "dump\n"
+        assert each.run(store.klock, ["dump"], each.ECHO, name="restore").out == "dump\n"
 
 
 @fact
@@ -417,6 +466,6 @@ class Drain:
 
     def check_under_way(store, made, load):
         store.klock.hold("n:b")
-        call = each.await_output(each.start(store.klock, "ab", "echo"), "a")
+        call = each.await_output(each.start(store.klock, "ab", each.ECHO), "a")
         load(f"drain( |%20){made['id']}", {made["id"]: each.call_id(store.klock, call)})
         assert (call.wait(), call.out) == (75, "a\n") and re.search(f"drained by .*@{HOST} .*reboot", call.err)

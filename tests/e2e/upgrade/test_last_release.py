@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
 """The last release beside this klock on one store, as while hosts are upgraded one by one."""
+import os
+import pathlib
 import shutil
 
 import pytest
-from support import every_kind
+from support import each, every_kind
 from support.last_release import released_klock
 from support.proc import wait_until
 from support.runner import let_go
@@ -34,3 +36,31 @@ def test_the_last_release_and_this_klock_exclude_each_other(anywhere, request, k
         assert waiter.out == ""
         let_go(holder)
         assert (waiter.wait(40), waiter.out) == (0, "ran\n")
+
+
+@pytest.mark.parametrize("options", [[], ["--changed"]], ids=["plain", "changed"])
+@every_kind.on("local", "redis", "postgres")
+def test_the_last_release_and_this_klock_share_a_batch_of_files_and_do_each_once(anywhere, options):
+    programs = anywhere.path, released_klock()
+    files = [pathlib.Path(anywhere.directory, f"{number}.csv") for number in range(200)]
+    for path in files:
+        path.write_text(path.name + "\n", encoding="ascii")
+    # Neither finishes an item before the other has started one.
+    work = "touch $ME; until test -e 0 -a -e 1; do sleep 0.02; done; echo {}; sleep 0.01"
+
+    def start(number):
+        anywhere.path = programs[number]
+        return each.start(anywhere, [path.name for path in files], *options, "-P2", "-c", work, env={"ME": str(number)})
+
+    def loaded():
+        calls = [start(0), start(1)]
+        assert [call.wait(120) for call in calls] == [0, 0], [call.err for call in calls]
+        return [call.out.split() for call in calls]
+
+    ours, theirs = loaded()
+    assert ours and theirs and sorted(ours + theirs) == sorted(path.name for path in files)
+    assert loaded() == [[], []]
+    for path in files:
+        os.utime(path, (1, 1))
+    assert sorted(sum(loaded(), [])) == (sorted(ours + theirs) if options else [])
+    assert loaded() == [[], []]

@@ -3,14 +3,34 @@
 // the klock process dies, the invocation's guard finds here what it has to mark and to release.
 #pragma once
 
-#include "app/each/list/file_state.hpp"
 #include "app/each/list/item_state.hpp"
+#include "app/marks/file_state.hpp"
+#include "lease/lock_state.hpp"
 #include "util/text/text_field.hpp"
 
 #include <array>
 #include <atomic>
 
 namespace klock {
+
+// The MarkNote of an item, without pointers.
+class RowNote {
+ public:
+  void set(const MarkNote& note) {
+    put_text(file_, note.file);
+    put_text(mtime_, note.mtime);
+    put_text(digest_, note.digest);
+    has_grown_ = note.has_grown;
+  }
+  MarkNote get() const { return {file_.data(), mtime_.data(), digest_.data(), has_grown_}; }
+  bool has_grown() const { return has_grown_; }
+
+ private:
+  std::array<char, 80> file_{};
+  std::array<char, 32> mtime_{};
+  FileDigest digest_{};
+  bool has_grown_ = false;
+};
 
 // A process may die at any moment, so `state` and `has_old_mark` change after the members that they give a
 // meaning.
@@ -25,9 +45,9 @@ struct HoldRow {
   std::atomic<bool> has_old_mark = false;
   ItemIndex item = 0;
   std::size_t worker = 0;  // once it is running
-  FileState file;          // likewise, as it was before the command
+  FileDetails file;        // likewise, as it was before the command
   std::array<char, 33> token{};
-  std::array<char, 80> note{};  // of the mark that is owed
+  RowNote note;  // of the mark that is owed
 };
 
 class HoldTable {

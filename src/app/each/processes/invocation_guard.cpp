@@ -46,7 +46,7 @@ class InvocationGuard {
     const std::vector<std::size_t> rows = rows_in_use();
     for (const std::size_t i : rows) {
       const HoldRow& row = table_[i];
-      const bool has_succeeded = row.state == ItemState::succeeded;
+      const bool has_succeeded = row.state == ItemState::succeeded && !row.note.has_grown();
       const EndPlan plan{{.kind = EventKind::released,
                           .reason = run_.in_guard.reason,
                           .succeeded = has_succeeded,
@@ -75,9 +75,11 @@ class InvocationGuard {
     for (const std::size_t i : rows_in_use()) {
       HoldRow& row = table_[i];
       if (row.state != ItemState::running || !table_.has_succeeded.at(row.worker)) continue;
-      const FileState after = row.file.is_regular ? current_file_state(batch_.texts.at(row.item)) : row.file;
+      const FileDetails after = row.file.is_regular ? file_after_command(batch_.texts.at(row.item), row.file,
+                                                                         batch_.compares_content())
+                                                    : row.file;
       if (!batch_.may_mark(row.file, after)) continue;
-      put_text(row.note, note_of_file(row.file, after));
+      row.note.set(note_of_file(row.file, after));
       row.state = ItemState::succeeded;
       rows.push_back(i);
     }
@@ -89,7 +91,7 @@ class InvocationGuard {
     if (flushes && !rows.empty()) disks.run();
     const Instant now = BootClock::now();
     for (const std::size_t i : rows) {
-      HoldEnding ending(plan_mark(EndPlan::Mark::earned, table_[i].note.data(), flushes), patience_,
+      HoldEnding ending(plan_mark(EndPlan::Mark::earned, table_[i].note.get(), flushes), patience_,
                         now + own_.ttl, now);
       if (flushes) ending.on_flushed(disks.check(), now);
       holds_.end_unheld(k_no_hold, claim_of(table_[i]), std::move(ending));

@@ -68,15 +68,15 @@ void Workers::start(const Items& items) {
   worker.begun = BootClock::now();
   for (const ItemIndex index : items) {
     HeldItem& item = held_[index];
-    if (item.lease && !item.trouble.has_stop_request_or_loss()) {
+    if (item.mismatch) {
+      held_.fail({&item}, describe_mismatch(*item.mismatch));
+    } else if (item.lease && !item.trouble.has_stop_request_or_loss()) {
       item.worker = static_cast<std::size_t>(&worker - workers_.data());
       worker.items.push_back(&item);
     } else if (item.lease) {
       held_.fail({&item}, describe_failed_command(batch_, settings_, index, item.trouble));
-    } else if (batch_.request.changed) {
-      end_for_file(item, *batch_.file_of(index), ItemEnd::changed);
     } else {
-      held_.fail({&item}, describe_other_file());
+      end_for_file(item, *batch_.file_of(index), ItemEnd::changed);
     }
   }
   worker.items.empty() ? set_free(worker) : look(worker);
@@ -97,13 +97,17 @@ void Workers::in_background(Worker& worker, Worker::Stage stage, Findings given,
 void Workers::look(Worker& worker) {
   std::vector<std::string> paths;
   for (const HeldItem* const item : worker.items) paths.emplace_back(batch_.texts[item->index]);
-  const auto task = [paths = std::move(paths)](Findings& found) {
-    for (const std::string& path : paths) found.files.push_back(current_file_state(path));
-  };
+  worker.look = std::make_shared<FileLook>(std::move(paths));
+  const auto task = [look = worker.look, reads = batch_.compares_content()](Findings&) { look->run(reads); };
   in_background(worker, Worker::Stage::looking, {}, task, &Workers::on_looked);
 }
 
+Instant Workers::end_of_look(const Worker& worker) const {
+  return worker.look && !batch_.request.changed ? worker.look->last_progress() + k_longest_look : k_never;
+}
+
 void Workers::on_looked(Worker& worker, Findings& found) {
+  found.files = std::exchange(worker.look, {})->finish();
   std::size_t i = 0;
   for (HeldItem* const item : std::exchange(worker.items, {})) {
     item->row->file = found.files[i++];
@@ -192,12 +196,10 @@ void Workers::serve(std::span<const pollfd> fds) {
   for (std::size_t i = 0; i < workers_.size(); ++i) {
     Worker& worker = workers_[i];
     if (fds[i].revents != 0) on_guard_event(worker);
-    if (worker.stage != Worker::Stage::looking || batch_.request.changed ||
-        now < worker.begun + k_longest_look)
-      continue;
+    if (now < end_of_look(worker)) continue;
     worker.awaited.reset();
-    Findings unknown{std::vector(worker.items.size(), FileState{ETIMEDOUT})};
-    on_looked(worker, unknown);
+    Findings so_far;
+    on_looked(worker, so_far);
   }
   if (signalfd_siginfo child{};
       fds.back().revents != 0 && read(child_signals_.get(), &child, sizeof child) > 0) {
@@ -213,9 +215,7 @@ void Workers::serve(std::span<const pollfd> fds) {
 
 Instant Workers::next_due() const {
   Instant due = std::min(next_resume_, next_unstoppable_check_);
-  for (const Worker& worker : workers_)
-    if (worker.stage == Worker::Stage::looking && !batch_.request.changed)
-      due = std::min(due, worker.begun + k_longest_look);
+  for (const Worker& worker : workers_) due = std::min(due, end_of_look(worker));
   return due;
 }
 
@@ -275,11 +275,12 @@ void Workers::on_command_end(Worker& worker) {
   if (loaded.empty() && end.leftover == Leftover::none && !batch_.request.output_dir)
     return on_ended(worker, findings);
   const auto task = [loaded, end, &plan = run_.plan, since = worker.begun, longest = (deadline - now) / 2,
+                     reads = batch_.compares_content(),
                      keeps_lines = !has_succeeded && records_output(settings_)](Findings& found) {
     if (end.leftover != Leftover::none) found.survivors = await_survivors(plan, end, since, longest);
     found.output->end();
     if (keeps_lines) found.last_lines = found.output->last_lines(k_output_lines, k_longest_output_line);
-    for (const auto& [i, path] : loaded) found.files[i] = current_file_state(path);
+    for (const auto& [i, path] : loaded) found.files[i] = file_after_command(path, found.files[i], reads);
   };
   in_background(worker, Worker::Stage::ending, std::move(findings), task, &Workers::on_ended);
 }
@@ -330,6 +331,7 @@ void Workers::give_back(Worker& worker) {
 
 void Workers::set_free(Worker& worker) {
   const auto took = worker.has_started ? std::optional(BootClock::now() - worker.begun) : std::nullopt;
+  if (worker.look) worker.look->finish();
   worker = {.command = std::move(worker.command), .shown_variables = std::move(worker.shown_variables)};
   dispatcher_.on_command_end(took);
 }

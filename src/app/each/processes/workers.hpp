@@ -5,6 +5,7 @@
 #pragma once
 
 #include "app/each/dispatcher.hpp"
+#include "app/each/processes/file_look.hpp"
 #include "app/each/processes/worker_guards.hpp"
 
 namespace klock {
@@ -31,7 +32,7 @@ class Workers final : public CommandRunner {
  private:
   // What another thread finds out for a worker.
   struct Findings {
-    std::vector<FileState> files = {};
+    std::vector<FileDetails> files = {};
     Result<OutputFile> output = {};
     std::optional<Warning> survivors = {};
     std::string last_lines = {};
@@ -43,6 +44,7 @@ class Workers final : public CommandRunner {
     CommandOutcome end = {};
     OutputFile output = {};
     std::shared_ptr<Findings> awaited = {};  // of the task that is under way
+    std::shared_ptr<FileLook> look = {};     // while it is `looking`
     std::unique_ptr<GuardedCommand> command = {};
     Fd shown_variables = {};  // of the guard of `command`
     bool has_started = false;
@@ -52,6 +54,7 @@ class Workers final : public CommandRunner {
                      void (Workers::*then)(Worker&, Findings&));
   void look(Worker& worker);
   void on_looked(Worker& worker, Findings& found);
+  Instant end_of_look(const Worker& worker) const;
   void on_opened(Worker& worker, Findings& found);
   void launch(Worker& worker);
   Status start_guarded(Worker& worker, CommandOptions options);

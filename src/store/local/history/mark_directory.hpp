@@ -22,6 +22,7 @@ class MarkDirectory {
   explicit MarkDirectory(const StateDirectory& directory);
 
   const std::string& path() const { return path_; }  // empty: there is no directory for marks
+  const std::string& state_directory() const { return state_directory_; }
   bool is_lock_directory() const { return is_lock_directory_; }
 
   // The paths that a mark may have: one, or several in a sticky directory. `number` counts from 0.

@@ -36,19 +36,19 @@ Result<std::optional<MarkFile>> read_mark_file(const std::string& path, MarkDeta
                   trusted,
                   brief_mark(json),
                   Mark{object.text("key"), object.person(), object.number("since_ms"), std::nullopt, 0,
-                       object.flag("fixed"), object.text("note")},
+                       object.flag("fixed"), object.note()},
                   object.text("lock")};
 }
 
 std::string mark_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                      const std::string& note, std::int64_t since_ms) {
+                      const MarkNote& note, std::int64_t since_ms) {
   JsonWriter json;
   json.add("lock", lock_key, 1200);
   json.add("key", once.key, 1200);
   json.add("since_ms", since_ms);
   json.add("until_ms", wall_ms() + std::chrono::ceil<Milliseconds>(once.keep).count());
   if (once.is_fixed) json.add_flag("fixed", true);
-  if (!note.empty()) json.add("note", note);
+  json.add_note(note);
   json.add_person(who);
   json.add("message", who.message, 2000);
   return json.text() + "\n";

@@ -36,7 +36,7 @@ Result<std::optional<MarkFile>> read_mark_file(const std::string& path, MarkDeta
 
 // The text of a mark that lasts for Once::keep from now.
 std::string mark_text(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                      const std::string& note, std::int64_t since_ms);
+                      const MarkNote& note, std::int64_t since_ms);
 
 // Writes and syncs a mark file. If `keep` is not zero, the file's date is set that far into the future, so
 // that no cleaner of temporary files removes it. Returns 0 or an errno.

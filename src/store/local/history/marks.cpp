@@ -79,8 +79,8 @@ void Marks::copy_from(const Marks& source) const {
 }
 
 // The mark is written to a temporary file and then renamed, so a crash never leaves half a mark.
-Status Marks::put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-                  const std::string& note, bool is_item) const {
+Status Marks::put(const std::string& lock_key, const Once& once, const ProcessInfo& who, const MarkNote& note,
+                  bool is_item) const {
   KLOCK_TRY(paths, directory_.places(lock_key, once.key));
   KLOCK_CHECK(directory_.prepare());
   collect_garbage(is_item);

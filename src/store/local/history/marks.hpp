@@ -35,8 +35,8 @@ class Marks {
 
   // The mark is on disk when the call returns. Also removes some expired marks, but less often for
   // Claim::is_item. Errors: as for find().
-  Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who,
-             const std::string& note = {}, bool is_item = false) const;
+  Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who, const MarkNote& note = {},
+             bool is_item = false) const;
 
   // See MarkStore::extend_marks(). Leaves another user's mark as it is. Errors: as for find().
   Status extend(const std::vector<MarkName>& marks, Duration keep) const;

@@ -36,6 +36,7 @@ std::vector<std::optional<T>> by_position(const FoundAt<T>& found, std::size_t c
 using FoundMarks = FoundAt<BriefMark>;
 Result<FoundMarks> find_marks(const StateDirectory& directory, const std::vector<MarkName>& marks);
 
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(MarkNote, file, mtime, digest, has_grown)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(BriefMark, since_wall_ms, note)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProcessInfo, user, host, pid, program, message, by_pattern)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Pause, who, since_wall_ms, until_wall_ms)

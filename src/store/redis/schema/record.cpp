@@ -135,21 +135,21 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string mark_json(const ProcessInfo& who, bool is_fixed, const std::string& note, std::int64_t until_ms) {
+std::string mark_json(const ProcessInfo& who, bool is_fixed, const MarkNote& note, std::int64_t until_ms) {
   JsonWriter json;
   json.add_person(who);
   json.add("message", first_bytes(who.message, k_max_text));
   json.add("since_ms", wall_ms());
   if (until_ms != 0) json.add("until_ms", until_ms);
   if (is_fixed) json.add_flag("fixed", true);
-  if (!note.empty()) json.add("note", note);
+  json.add_note(note);
   return json.text();
 }
 
 Mark parse_mark(std::string_view key, std::string_view text, std::int64_t pttl) {
   const StoredJson json(text);
-  Mark mark{std::string(key),        json.person(),      json.number("since_ms"), std::nullopt,
-            json.number("until_ms"), json.flag("fixed"), json.text("note")};
+  Mark mark{std::string(key),   json.person(), json.number("since_ms"), std::nullopt, json.number("until_ms"),
+            json.flag("fixed"), json.note()};
   if (pttl >= 0) mark.expires_in = Milliseconds(pttl);
   return mark;
 }

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: MIT
+// Keeps root from doing another user's marked work. In the default store that user would not see root's
+// marks, and would do the work again.
+#pragma once
+
+#include "app/context.hpp"
+#include "app/requests.hpp"
+
+namespace klock {
+
+// For `each`, and for a run with `once`, before anything is recorded. `job` runs under `lock`. Blocks for a
+// few seconds at most, and warns of state directories that do not answer. Errors: refused.
+Status check_job_owner(const Context& context, const LockRequest& request, const std::string& job,
+                       const LockName& lock, const std::optional<Once>& once = {});
+
+}  // namespace klock

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: MIT
+#include "app/marks/mark_match.hpp"
+
+#include "output/escape.hpp"
+#include "util/files/base_name.hpp"
+#include "util/text/digest.hpp"
+#include "util/text/shell_word.hpp"
+
+namespace klock {
+namespace {
+
+bool is_version_in_note(const MarkNote& note, const FileState& file) {
+  return file.is_regular ? note.file.starts_with(file.version() + ' ')
+                         : file.is_missing() && note.file.ends_with(" gone");
+}
+
+MarkMatch match_content(const MarkNote& note, const FileDetails& file) {
+  using enum MarkMatch;
+  const std::string_view size = std::string_view(note.file).substr(note.file.find(' ') + 1);
+  if (!file.is_regular || size.empty()) return note.has_grown ? grown_file : done;
+  if (size != std::to_string(file.size)) return note.has_grown ? grown_file : other_file;
+  // A mark of 0.7.0 has only the size.
+  if (note.mtime.empty() || note.mtime == file.mtime()) return done;
+  if (file.size > k_bytes_in_digest || note.digest.empty()) return other_time;
+  if (file.digest == FileDigest()) return needs_digest;
+  return note.digest == file.digest.data() ? done : other_file;
+}
+
+// Hosts may have a program in different directories. The digest is short, as the string may have a secret.
+std::string digest_of_work(const RunRequest& request) {
+  return sha256_hex(request.shell_command ? "-c " + *request.shell_command
+                                          : std::string(base_name(request.command.front())))
+      .substr(0, 8);
+}
+
+}  // namespace
+
+MarkMatch match_mark(const MarkNote& note, const WantedWork& wanted) {
+  using enum MarkMatch;
+  if (wanted.by == WantedWork::By::content) return match_content(note, wanted.file);
+  if (wanted.by == WantedWork::By::version) return is_version_in_note(note, wanted.file) ? done : other_file;
+  const bool are_both_jobs = !note.job.empty() && !wanted.job.empty();
+  return are_both_jobs && note.job != wanted.job && note.work != wanted.work ? other_job : done;
+}
+
+WantedWork work_of_run(const RunRequest& request, const std::string& job) {
+  return {.job = job, .work = digest_of_work(request)};
+}
+
+MarkNote note_of_run(const RunRequest& request) {
+  return request.once && request.job ? MarkNote{.job = *request.job, .work = digest_of_work(request)}
+                                     : MarkNote();
+}
+
+Status check_mark_of_run(const Mark& mark, const WantedWork& wanted) {
+  if (match_mark(mark.note, wanted) == MarkMatch::done) return {};
+  return failure(
+      ErrorKind::config,
+      "the job " + escape_text(mark.note.job) + " has marked this key as done, with another command",
+      "give each job of this lock a key of its own, as in --once " + shell_word(wanted.job + ':' + mark.key) +
+          "; if only one of them is to run, give them the same --job");
+}
+
+MarkNote note_of_file(const FileDetails& before, const FileDetails& after) {
+  if (!before.is_regular) return {};
+  const FileDetails& done = after.has_grown ? before : after;
+  if (!done.is_regular) return {before.version() + (done.is_missing() ? " gone" : " ")};
+  return {before.version() + ' ' + std::to_string(done.size), done.mtime(), done.digest.data(),
+          after.has_grown};
+}
+
+bool is_preview(const EachRequest& request) {
+  return !request.command.empty() && request.command.front() == "echo";
+}
+
+// No key of --once has a control character. Unlike a space, it survives a shell's loop over the keys of a
+// store.
+std::string key_of_preview(const std::string& key) {
+  return key + '\x1f' + "echo";
+}
+
+}  // namespace klock

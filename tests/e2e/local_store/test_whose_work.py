@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: MIT
+"""In the default store, work is not done where its user, or another host, would do it again."""
+import pytest
+from support import each
+from support.accounts import does, rows, state_of, with_env
+from support.each import await_output
+from support.hosts import become
+from support.proc import wait_until
+from support.runner import NOBODY
+from support.users import shell
+
+ONCE = ("run", "--once", "k", "n")
+
+
+@pytest.fixture
+def host(host):
+    does(host.root, "run", "first", "true")  # makes the shared directories
+    return host
+
+
+def statuses_of_root(host):
+    lines = [(*ONCE, "true"), ("run", "--dry-run", *ONCE[1:], "true"), ("run", "--job", "n", "--once", "k", "db", "true")]
+    return [*(host.root.run(*words).status for words in lines), *(each.run(host.root, "z", word).status for word in ("true", "--dry-run"))]
+
+
+def test_root_is_refused_the_job_of_a_user_until_a_plain_run_makes_the_name_its_own(host):
+    does(host.nobody, *ONCE, "false", status=1)
+    refused = does(host.root, *ONCE, "--expect", "1h", "./missing", status=77)
+    assert "sudo -u nobody" in refused.err and "klock run n true" in refused.err
+    assert statuses_of_root(host) == [77] * 5 and each.run(host.root, b"\0", "true").status == 77
+    assert rows(host.root, "n") == {("nobody", "n"): "failed"}
+    does(host.root, "each", "--drain", "n", status=1)
+    does(host.root, "pause", "n", "--for", "1h")
+    does(host.root, "resume", "n")
+    assert statuses_of_root(host) == [77] * 5, "a pause makes no job root's"
+    does(host.root, "run", "n", "true")
+    assert statuses_of_root(host) == [0] * 5
+
+
+def test_root_is_refused_a_batch_that_a_user_runs_or_has_left(host):
+    call = await_output(each.start(host.nobody, "a", "-c", each.GATED), "a")
+    assert each.run(host.root, "c", "true").status == 77
+    (host.work / "a").touch()
+    assert call.wait() == 0
+    does(host.nobody, "pause", "m:b", "--for", "1h")
+    assert each.run(host.nobody, "ab", "true", name="m").status == 75
+    assert each.run(host.root, "c", "true", name="m").status == 77
+
+
+def test_a_preview_or_a_pause_makes_no_job_a_users(host):
+    assert each.run(host.nobody, "z", "echo").status == 0
+    does(host.daemon, "pause", "n", "--for", "1h")
+    assert statuses_of_root(host) == [0] * 5
+
+
+def test_a_job_that_root_had_first_stays_its_own(host):
+    does(host.root, "run", "--once", "earlier", "n", "true")
+    does(host.nobody, "run", "n", "true")
+    assert statuses_of_root(host) == [0] * 5
+    assert does(host.daemon, *ONCE, "echo", "ran").out == "ran\n"
+    does(host.root, "jobs", "--forget", "--user", "root", "n")
+    assert does(host.root, *ONCE, "echo", "ran").out == "", "its own mark still skips the work"
+
+
+def test_root_may_do_the_job_of_a_user_in_a_store_that_they_share(host):
+    shell(host.root, "mkdir -m 2777 common")
+    does(host.nobody, "run", "n", "true")
+    host.root.env["KLOCK_URL"] = host.nobody.env["KLOCK_URL"] = "local:/var/lib/work/common"
+    does(host.nobody, *ONCE, "false", status=1)
+    assert statuses_of_root(host) == [0] * 5
+
+
+def other_node(host):
+    """The user nobody with the same home, but with a /run/lock of its own."""
+    node = with_env(host.nobody)
+    node.through = [*host.root.through, "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /run/lock && exec "$@"', "sh",
+                    *become(NOBODY)]
+    return node
+
+
+def test_a_host_with_the_same_home_is_refused_while_the_other_runs_that_batch(host):
+    node = other_node(host)
+    first = await_output(each.start(host.nobody, "a", "-c", each.GATED), "a")
+    refused = each.run(node, "ab", "printf")
+    assert (refused.status, refused.out) == (78, "") and state_of(NOBODY) in refused.err and "server" in refused.err
+    assert [each.run(node, "ab", word).status for word in ("--dry-run", "--clear")] == [0, 1]
+    assert each.run(node, "ab", "printf", name="other-list").out == "ab"
+    assert each.run(node, "ab", "--once", "other-key", "printf").out == "ab"
+    assert each.run(node, "ab", "--url", "local:/run/lock/chosen", "printf").out == "ab"
+    (host.work / "a").touch()
+    assert first.wait() == 0 and each.run(node, "ab", "printf").out == "b"
+
+
+def test_one_of_the_hosts_that_start_together_runs_the_batch(host):
+    calls = [each.start(other_node(host), "a", "-c", each.GATED) for _ in range(4)]
+    wait_until(lambda: sum(call.status == 78 or call.out == "a\n" for call in calls) == 4, what="each runs or is refused")
+    (host.work / "a").touch()
+    assert sorted(call.wait() for call in calls) == [0, 78, 78, 78]
+
+
+def test_invocations_with_two_lock_directories_of_one_host_share_the_batch(host):
+    shell(host.nobody, "mkdir -m 700 runtime")
+    first = await_output(each.start(host.nobody, "a", "-c", each.GATED), "a")
+    second = await_output(each.start(with_env(host.nobody, XDG_RUNTIME_DIR="/var/lib/work/runtime"), "ab", "printf"), "b")
+    (host.work / "a").touch()
+    assert (first.wait(), second.wait(), second.out) == (0, 0, "b")
+
+
+def test_a_batch_goes_on_if_its_home_has_no_locks(host):
+    first = await_output(each.start(host.nobody, "a", "-c", each.GATED), "a")
+    node = other_node(host)
+    node.through += ["strace", "-o", "/dev/null", "-P", f"{state_of(NOBODY)}/hosts", "-e", "inject=fcntl:error=ENOLCK"]
+    done = each.run(node, "b", "printf")
+    (host.work / "a").touch()
+    assert (done.status, done.out, first.wait()) == (0, "b", 0)

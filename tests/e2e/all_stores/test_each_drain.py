@@ -91,7 +91,7 @@ def test_without_a_call_the_status_is_1_even_if_the_name_is_held_exclusively(any
 
 def test_a_call_that_starts_during_the_wait_is_neither_drained_nor_waited_for(on_redis, client):
     first = await_output(each.start(on_redis, "abc", *WORK), "a")
-    waiting = on_redis.start("each", "--drain", "n")
+    waiting = on_redis.start("each", "--drain", "n", env={"KLOCK_TTL": "10s"})
     wait_until(lambda: client.keys("*drain*"), what="the request")
     second = await_output(each.start(on_redis, "abc", *WORK), "b")
     assert holds_for(lambda: waiting.status is None, 0.3)
@@ -163,7 +163,7 @@ def test_a_drain_warns_if_the_hold_of_a_call_has_expired(anywhere):
 @pytest.mark.deep
 def test_a_drain_outlasts_a_short_outage_and_ends_with_69_after_a_long_one(on_redis, redis):
     await_output(each.start(on_redis, "ab", "-c", GATED), "a")
-    waiting = on_redis.start("each", "--drain", "n")
+    waiting = on_redis.start("each", "--drain", "n", env={"KLOCK_TTL": "10s"})
     wait_until(lambda: redis.client().keys("*drain*"), what="the request")
     redis.kill()
     assert holds_for(lambda: waiting.status is None, 2)

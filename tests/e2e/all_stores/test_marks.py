@@ -11,7 +11,7 @@ import pytest
 from support import each, every_kind, shells
 from support.every_kind import on
 from support.mounts import after_mounts
-from support.proc import SLOW, holds_for, process, wait_until
+from support.proc import SLOW, guard_of, holds_for, memory_of, process, wait_until
 from support.records import story
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
@@ -128,9 +128,11 @@ def test_a_mark_that_stays_missing_gives_74_and_the_message_sets_it(request, mak
 @servers
 def test_after_a_signal_klock_tries_until_the_lease_ends(request, make_klock, name, away):
     server, klock, job = end_in_outage(request, make_klock, name, away, lambda klock: klock.hold("n", *ONCE, command=UNTIL_GO))
-    wait_until(lambda: not klock.leftovers()[2:], what="only klock and its guard are left")
+    guard = guard_of(job.pid)
+    # Until then, the guard would pass the signal on, which costs the mark.
+    wait_until(lambda: not memory_of(guard, f"task/{guard}/children"), what="the guard has reaped the command")
     job.send(signal.SIGTERM)
-    assert holds_for(lambda: job.status is None, 7)
+    assert holds_for(lambda: job.status is None, 7), job.err
     server.start()
     assert job.wait(20) == 0 and mark(klock), job.err
 

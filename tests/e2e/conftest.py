@@ -10,6 +10,7 @@ import signal
 import stat
 import struct
 import subprocess
+import tempfile
 import uuid
 
 import pytest
@@ -262,6 +263,13 @@ def host(klock_path, make_klock):
     made = Host(klock_path, make_klock)
     yield made
     made.end()
+
+
+@pytest.fixture
+def lasting():
+    """A directory that is not for temporary files."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        yield pathlib.Path(directory)
 
 
 @pytest.fixture

@@ -128,7 +128,7 @@ ItemClaims::ItemClaims(Claim of_invocation, const Batch& batch, const Context& c
   pattern_.reclaim &= context.store->capabilities().leases;
   pattern_.job.reset();
   pattern_.once = make_once(batch.own_key, true, context.settings);
-  pattern_.who.has_result = true;
+  pattern_.who.has_result = true;  // also in a preview, whose invocation has none
   pattern_.once->replaces = batch.request.changed;
   pattern_.who.message.clear();  // it is about the invocation, and would be stored with every mark
 }

@@ -2,6 +2,7 @@
 #include "app/marks/emptied_output.hpp"
 
 #include "flock/file_name.hpp"
+#include "proc/procfs.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/files/same_inode.hpp"
@@ -10,22 +11,18 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include <array>
-#include <climits>
-
 namespace klock {
 namespace {
 
 // The path of our standard output, if that is a file as `>FILE` leaves it; otherwise "", as without /proc.
 std::string path_of_emptied_output() {
-  struct stat output {
-  }, errors{};
+  struct stat output {};
+  struct stat errors {};
   if (fstat(STDOUT_FILENO, &output) != 0 || !S_ISREG(output.st_mode) || output.st_size != 0 ||
       output.st_nlink == 0 || (fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND) != 0 ||
       (fstat(STDERR_FILENO, &errors) == 0 && is_same_inode(output, errors)))
     return {};
-  std::array<char, PATH_MAX> path{};
-  return readlink("/proc/self/fd/1", path.data(), path.size() - 1) > 0 ? path.data() : "";
+  return link_target("/proc/self/fd/1");
 }
 
 // Wrappers such as cronic collect the output in a temporary file.

@@ -26,13 +26,6 @@ MarkMatch match_content(const MarkNote& note, const FileDetails& file) {
   return note.digest == file.digest.data() ? done : other_file;
 }
 
-// Hosts may have a program in different directories. The digest is short, as the string may have a secret.
-std::string digest_of_work(const RunRequest& request) {
-  return sha256_hex(request.shell_command ? "-c " + *request.shell_command
-                                          : std::string(base_name(request.command.front())))
-      .substr(0, 8);
-}
-
 }  // namespace
 
 MarkMatch match_mark(const MarkNote& note, const WantedWork& wanted) {
@@ -43,13 +36,11 @@ MarkMatch match_mark(const MarkNote& note, const WantedWork& wanted) {
   return are_both_jobs && note.job != wanted.job && note.work != wanted.work ? other_job : done;
 }
 
+// Hosts may have a program in different directories. The digest is short, as the string may have a secret.
 WantedWork work_of_run(const RunRequest& request, const std::string& job) {
-  return {.job = job, .work = digest_of_work(request)};
-}
-
-MarkNote note_of_run(const RunRequest& request) {
-  return request.once && request.job ? MarkNote{.job = *request.job, .work = digest_of_work(request)}
-                                     : MarkNote();
+  const std::string command = request.shell_command ? "-c " + *request.shell_command
+                                                    : std::string(base_name(request.command.front()));
+  return {.job = job, .work = sha256_hex(command).substr(0, 8)};
 }
 
 Status check_mark_of_run(const Mark& mark, const WantedWork& wanted) {

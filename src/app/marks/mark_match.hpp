@@ -27,9 +27,8 @@ enum class MarkMatch {
 };
 MarkMatch match_mark(const MarkNote& note, const WantedWork& wanted);
 
-// The work of `run --once` for the job `job`, and the note of its mark.
+// The work of `run --once` for the job `job`.
 WantedWork work_of_run(const RunRequest& request, const std::string& job);
-MarkNote note_of_run(const RunRequest& request);
 // For a run that has found `mark`. Errors: config, if that is for other work.
 Status check_mark_of_run(const Mark& mark, const WantedWork& wanted);
 

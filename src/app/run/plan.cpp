@@ -113,11 +113,12 @@ Status plan_record(const RunRequest& request, const Settings& settings, Plan& pl
   return {};
 }
 
-// Sets Plan::work, and refuses work that its mark would not protect.
+// Sets Plan::work and Plan::note, and refuses work that its mark would not protect.
 Status plan_once(const RunRequest& request, const Context& context, Plan& plan) {
   if (!request.once) return {};
   const Claim& claim = plan.claims.front();
   plan.work = work_of_run(request, claim.job->name);
+  if (request.job) plan.note = {.job = plan.work.job, .work = plan.work.work};
   if (!request.dry_run) KLOCK_CHECK(check_standard_output(request));
   return check_job_owner(context, request, claim.job->name, claim.lock, claim.once);
 }

@@ -31,6 +31,7 @@ struct Plan {
   int output_fd = -1;                // for GuardedCommand::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
   WantedWork work;                   // of --once
+  MarkNote note;                     // for its mark
   std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;

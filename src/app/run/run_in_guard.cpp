@@ -2,7 +2,6 @@
 // What the guard of a run does once the klock process is dead. It attaches to the holds anew, because replies
 // on the inherited connections were meant for that process.
 #include "app/holds/blocking_endings.hpp"
-#include "app/marks/mark_match.hpp"
 #include "app/run/run.hpp"
 #include "app/run/survivors.hpp"
 #include "app/stop/unstoppable.hpp"
@@ -42,7 +41,7 @@ void mark_in_guard(Run& run, Instant deadline) {
   const Lease lease{.deadline = deadline};
   const HoldEnding& ending =
       endings.add(nullptr, claims_in_guard(run).front(), lease,
-                  plan_mark(EndPlan::Mark::earned, note_of_run(run.request), run.settings.sync.value));
+                  plan_mark(EndPlan::Mark::earned, run.plan.note, run.settings.sync.value));
   endings.finish();
   run.in_guard.has_succeeded = !ending.outcome().flush_error;
   run.in_guard.is_signalled = endings.is_signalled();

@@ -3,7 +3,6 @@
 #include "app/holds/blocking_endings.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/marks/mark_match.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -26,7 +25,7 @@ EndPlan plan_end_of(const Run& run, const Work& work, const HeldLock& lock) {
   EndPlan plan = plan_end(work.end, run.request.once && !work.answer, run.settings);
   if (lock.lost) plan.hold = EndPlan::Hold::lost;
   if (!run.locks->is_first(lock)) plan.mark = EndPlan::Mark::none;
-  plan.end.note = note_of_run(run.request);
+  plan.end.note = run.plan.note;
   plan.end.found_done = work.answer == Answer::work_is_done;
   if (plan.end.found_done) plan.end.reason = "the check of --unless says that the work is done";
   return plan;

@@ -3,7 +3,6 @@
 import json
 import pathlib
 import signal
-import tempfile
 
 import pytest
 from support import each, every_kind
@@ -96,13 +95,6 @@ def test_a_waiter_refuses_the_mark_that_the_guard_of_another_job_sets(anywhere):
     wait_until(lambda: not any(children(guard.pid) for guard in children(dump.pid)), what="the command has ended")
     dump.send(signal.SIGKILL)
     assert (vacuum.wait(40), vacuum.out) == (78, "")
-
-
-@pytest.fixture
-def lasting():
-    """A directory that is not for temporary files."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
-        yield pathlib.Path(directory)
 
 
 @pytest.mark.every_case

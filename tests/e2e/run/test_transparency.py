@@ -5,7 +5,6 @@ import pathlib
 import shlex
 import shutil
 import subprocess
-import tempfile
 from typing import NamedTuple
 
 import pytest
@@ -97,13 +96,6 @@ def test_a_command_does_the_same_as_without_klock(on_local, attempt, words):
     for shell, item in zip(BOTH, (PLAIN, PLAIN if words in PLAIN_COMMANDS else ODD)):
         filled = [word.replace("{}", item) for word in words]
         assert_same(on_local, attempt, shell, item, shlex.join(filled), ["--", *words], ["--", *filled])
-
-
-@pytest.fixture
-def lasting():
-    """A directory that is not for temporary files."""
-    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
-        yield directory
 
 
 @pytest.mark.parametrize("script", REDIRECTIONS, ids=range(len(REDIRECTIONS)))

@@ -21,8 +21,10 @@ class FileLook {
   // Blocks for as long as the file system does. With `reads`, regular files get their digests.
   void run(bool reads) {
     std::vector<FileDetails> seen;
-    for (const std::string& path : paths_)
-      if (seen.push_back(current_file_state(path)); !put(seen.size() - 1, seen.back())) return;
+    for (const std::string& path : paths_) {
+      seen.push_back(current_file_state(path));
+      if (!put(seen.size() - 1, seen.back())) return;
+    }
     for (std::size_t i = 0; reads && i < seen.size(); ++i) {
       if (!seen[i].is_regular) continue;
       seen[i].digest = digest_of_file(paths_[i], seen[i].size);

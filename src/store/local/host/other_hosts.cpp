@@ -39,8 +39,8 @@ bool meets_other_directory(const Fd& file, off_t start, const struct stat& direc
 Result<Fd> lock_out_other_hosts(const std::string& state_directory, const LockDirectory& locks,
                                 const std::string& key) {
   Fd file(open((state_directory + "/hosts").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
-  struct stat own {
-  }, common{};
+  struct stat own {};
+  struct stat common {};
   if (!file || stat(locks.path().c_str(), &own) != 0) return Fd();
   if (stat(locks.cross_user().c_str(), &common) != 0) common = own;
   const off_t start = number_below(off_t{1} << 29, key) * 4 * k_range;

@@ -146,6 +146,14 @@ std::unique_ptr<LockStore> open_host_store(const Context& context) {
   return open_recorded_store(LocalUrl{}, context.settings, context.say);
 }
 
+Context host_context(const Context& context) {
+  Context host{context.settings, context.say,
+               open_recorded_store(LocalUrl{}, context.settings, context.say, false), context.store_options};
+  host.settings.url = LocalUrl{};
+  host.store_options["url"].value = "local:";
+  return host;
+}
+
 std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback) {
   return fallback == Fallback::local ? open_host_store(context) : open_unlocked_store();
 }

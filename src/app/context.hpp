@@ -56,6 +56,9 @@ Context reopen_context(const Context& context);
 // Opens the local store, with the same event logging as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
 
+// A copy of `context` for the default store, as with --url local:.
+Context host_context(const Context& context);
+
 // Opens the store that replaces the unreachable store of `context`. Precondition: `fallback` is `local` or
 // `unlocked`.
 std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);

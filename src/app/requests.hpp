@@ -181,6 +181,17 @@ struct WaitRequest {
   std::optional<std::string> key;
 };
 
+struct DumpRequest {
+  RawValues flags;
+  std::vector<std::string> patterns;  // empty: all names. With `key`, exactly one name
+  std::optional<std::string> key;
+};
+
+struct RestoreRequest {
+  RawValues flags;
+  bool dry_run = false;
+};
+
 // `klock doctor`, which checks whether locks are safe in the store.
 struct DoctorRequest {
   RawValues flags;

@@ -43,7 +43,8 @@ constexpr Option k_options[] = {
                "run this with the shell"}}},
     {.name = "dry-run",
      .uses = {{"run, flock", Heading::command, 9, "only show what would happen"},
-              {"each", Heading::items, 5, "only show which items are done, running or pending"}}},
+              {"each", Heading::items, 5, "only show which items are done, running or pending"},
+              {"restore", Heading::general, 0, "only count what would be added"}}},
     {.name = "max-procs", .letter = 'P', .value = a_number(),
      .uses = {{"each", Heading::items, 1, "run up to N items at once (default 1)",
                "run up to this many items at once"}}},
@@ -183,7 +184,7 @@ constexpr Option k_options[] = {
      .uses = {{"doctor", Heading::output, 1, "print the SQL that prepares a PostgreSQL database"}}},
 
     {.name = "key", .value = a_text("KEY", "key"),
-     .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once, pause, resume",
+     .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once, pause, resume, dump",
      .uses = {{k_with_a_store, Heading::store, 3, "the lock's key in the store, in place of the prefix and NAME",
                "use exactly this key in the store"}}},
     {.name = "json", .one_of = "format", .offered_in = "status, list, log, stats, jobs, once, doctor",

@@ -338,6 +338,21 @@ Result<PauseRequest> pause_request(const ParsedWords& words) {
   return request;
 }
 
+Result<DumpRequest> dump_request(const ParsedWords& words) {
+  KLOCK_TRY(key, key_of(words));
+  if (key && words.operands.size() != 1) return usage_error("--key needs exactly one NAME");
+  if (std::ranges::count(words.operands, "") > 0) return usage_error("a name or pattern is empty");
+  return DumpRequest{flags_of(words), words.operands, std::move(key)};
+}
+
+Result<RestoreRequest> restore_request(const ParsedWords& words) {
+  if (!words.operands.empty())
+    return usage_error("restore reads the dump from standard input: klock restore <FILE");
+  for (const std::string option : {"key", "json"})
+    if (is_given(words, option)) return usage_error("--" + option + " does not apply to restore");
+  return RestoreRequest{flags_of(words), is_given(words, "dry-run")};
+}
+
 Result<StatsRequest> stats_request(const ParsedWords& words) {
   if (is_given(words, "key")) return usage_error("--key does not apply to stats");
   KLOCK_TRY(pattern, pattern_of(words, "GROUP or pattern"));

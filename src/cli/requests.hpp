@@ -27,6 +27,8 @@ Result<JobsRequest> jobs_request(const ParsedWords& words);
 Result<PauseRequest> pause_request(const ParsedWords& words);
 Result<PauseRequest> resume_request(const ParsedWords& words);
 Result<StatsRequest> stats_request(const ParsedWords& words);
+Result<DumpRequest> dump_request(const ParsedWords& words);
+Result<RestoreRequest> restore_request(const ParsedWords& words);
 Result<DoctorRequest> doctor_request(const ParsedWords& words);
 Result<std::string> completion_request(const ParsedWords& words);  // returns the text to print
 

@@ -183,6 +183,30 @@ Exit status:
   128+S     ended by signal S (130: Ctrl-C)
 )";
 
+constexpr std::string_view k_dump_notes =
+    R"(The output is JSON Lines, for 'klock restore'. A name includes its items.
+
+Exit status:
+  0         the dump is complete
+  1         a mark is left out, as the message says
+  64        wrong usage
+  69        store unreachable
+  77, 78    store refused access, configuration wrong
+)";
+
+constexpr std::string_view k_restore_notes =
+    R"(The dump comes from standard input. No mark is removed or shortened, so a
+restore can be repeated, and jobs may run meanwhile.
+
+Exit status:
+  0         the store has all of the dump
+  64        wrong usage, or the store cannot hold a part
+  65        the dump is cut, damaged, or of a newer format
+  69        store unreachable
+  75        a timed hold is left out, as its lock is busy
+  77, 78    store refused access, configuration wrong
+)";
+
 constexpr std::string_view k_once_notes =
     R"('klock run --once KEY NAME' marks KEY as done when its command succeeds. show
 prints who did the work and when. clear removes the mark, so that the next run
@@ -309,6 +333,7 @@ constexpr SubcommandGroup k_groups[] = {
     {"Lock a part of a shell script", "acquire, release, check, renew, wait"},
     {"Look at locks and jobs", "status, list, watch, jobs, log, stats"},
     {"Stop, postpone or repeat a job", "force-release, pause, resume, once"},
+    {"Back up or move a store", "dump, restore"},
     {"Set up", "doctor, completion"}};
 
 constexpr Syntax k_subcommands[] = {
@@ -466,6 +491,21 @@ constexpr Syntax k_subcommands[] = {
      .notes = k_once_notes,
      .operands = {a_choice("show, clear"), a_lock(), a_text("KEY", "key")},
      .perform = perform<once_request, once>},
+    {.command = "dump",
+     .usage = "[OPTIONS] [PATTERN...]",
+     .summary = "print the marks, pauses and jobs of the store",
+     .examples = "  klock dump >klock.jsonl                 make a backup\n"
+                 "  klock dump import                       only this job, with its items\n",
+     .notes = k_dump_notes,
+     .operands = {a_lock("pattern")},
+     .operand_repeats = true,
+     .perform = perform<dump_request, dump>},
+    {.command = "restore",
+     .usage = "[OPTIONS]",
+     .summary = "add what the store lacks from a dump",
+     .examples = "  klock dump --url local: | klock restore    move this host's work to a server\n",
+     .notes = k_restore_notes,
+     .perform = perform<restore_request, restore>},
     {.command = "doctor",
      .usage = "[OPTIONS]",
      .summary = "check the store for unsafe settings",

@@ -11,6 +11,7 @@ namespace klock {
 int acquire(const AcquireRequest& request);
 int check(const HoldingRequest& request);
 int doctor(const DoctorRequest& request);
+int dump(const DumpRequest& request);
 int each(const EachRequest& request);
 int flock_command(const FlockRequest& request);
 int force_release(const ForceReleaseRequest& request);
@@ -21,6 +22,7 @@ int once(const OnceRequest& request);
 int pause_job(const PauseRequest& request);
 int release(const HoldingRequest& request);
 int renew(const HoldingRequest& request);
+int restore(const RestoreRequest& request);
 int resume_job(const PauseRequest& request);
 int run(const RunRequest& request);
 int stats(const StatsRequest& request);

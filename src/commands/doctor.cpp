@@ -2,6 +2,7 @@
 // `klock doctor`: checks whether locks are safe with this store, these settings and this system.
 #include "app/context.hpp"
 #include "app/locking/lease_advice.hpp"
+#include "app/moves/move_check.hpp"
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
 #include "config/values/duration.hpp"
@@ -118,6 +119,8 @@ int doctor(const DoctorRequest& request) {
     findings->insert(findings->begin(),
                      {Severity::ok, "store", context->store->describe() + ", this host only"});
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
+  if (auto move = context->store->capabilities().host_only ? std::nullopt : examine_move(*context))
+    findings->push_back(*std::move(move));
   for (const StoreDoubt& doubt : settings.doubts)
     findings->push_back({Severity::danger, "settings", doubt.what + "; klock refuses to run", doubt.hint});
   add_password_warnings(request.flags, *findings);

@@ -130,6 +130,7 @@ Status invocation_steps(Run& run, Batch& batch) {
   const KeptConnection connection(*run.context().store);
   KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) { plan_invocation(plan, batch.request); }));
   if (!can_start || !prepare_output_dir(run, batch)) return {};
+  run.plan.move_check = std::make_unique<MoveCheck>(run.context(), planned_work(batch, run.context()));
   KLOCK_TRY(marks, run.context().store->marks());
   KLOCK_TRY(of_this_host, marks->exclude_other_hosts({batch.names.batch(), batch.key}));
   KLOCK_TRY(guards, WorkerGuards::plan(run, batch));

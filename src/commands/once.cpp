@@ -4,6 +4,7 @@
 #include "app/locking/make_claim.hpp"
 #include "app/marks/other_marks.hpp"
 #include "app/marks/typed_spelling.hpp"
+#include "app/moves/witness.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -37,7 +38,12 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
+  const KeptConnection connection(*context.store);
   KLOCK_TRY(cleared, clear_mark(*context.store, lock, work, context.deadline()));
+  // Only to end a refusal does it put klock's tables into a database, as the URL may be mistaken.
+  if (!context.store->facets().marks->lacks_tables() ||
+      find_mark(*host_context(context).store, lock, work, k_never).value_or(std::nullopt))
+    KLOCK_CHECK(waive(context, {lock, work.key}));
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : tell_of_other_mark(context, lock, work);
 }

@@ -26,7 +26,7 @@ void clear_outcome_if_killed(Run& run) {
 // the reason.
 Status run_steps(Run& run) {
   // Plan: everything that can fail without the store fails before anything is held.
-  KLOCK_TRY(can_start, plan_run(run));
+  KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) { plan_move_check(run.request, run.context(), plan); }));
   if (!can_start) return {};
   clear_outcome_if_killed(run);
 

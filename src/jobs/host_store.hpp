@@ -35,6 +35,14 @@ struct MissingDirectory {
   std::vector<std::string> expected;
 };
 
+// The last key that this host has marked or found on a server, under the name of one lock.
+struct Memo {
+  std::string key;
+  std::string store;    // LockStore::describe() of the server
+  std::string witness;  // its id; see app/moves/witness.hpp
+  std::int64_t until_wall_ms = 0;
+};
+
 // A request waits about two seconds at most for other directories, and leaves out those that fail. What they
 // have is untrusted.
 class HostStore {
@@ -55,6 +63,12 @@ class HostStore {
   virtual std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) = 0;
   // The other directories that have any of `marks`: our user's, and with `of_all_users` all.
   virtual std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) = 0;
+
+  // These three concern only our own directory, and do nothing without one. A memo that cannot be read is
+  // none.
+  virtual std::optional<Memo> memo(const LockName& lock) const = 0;
+  virtual void set_memo(const LockName& lock, const Memo& memo) const = 0;
+  virtual void remove_memo(const LockName& lock) const = 0;
 
   // The directories that requests have left out since the last call, but each only once. One that is gone
   // counts only for its expected jobs.

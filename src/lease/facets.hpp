@@ -37,6 +37,27 @@ struct NewMark {
 
 using BriefMarks = std::vector<std::optional<BriefMark>>;  // nullopt: there is no such mark
 
+// Mark::until_wall_ms is set.
+struct MarkOfLock {
+  std::string lock_key;
+  Mark mark;
+  bool replaces = false;  // see MarkStore::merge_marks()
+};
+
+inline constexpr std::size_t k_marks_per_part = 2000;  // of a scan or a merge, roughly
+// A merge takes two ends of a mark for the same if they are this close, as a request takes time.
+inline constexpr Milliseconds k_same_expiry = std::chrono::seconds(2);
+
+// What MarkStore::scan_marks() is to find, and who gets it.
+struct MarkScan {
+  std::string start;  // of the keys of the locks
+  std::function<bool(const std::string& lock_key, const std::string& key)> is_wanted;
+  std::function<Status(std::vector<MarkOfLock>&)> on_marks;  // gets one part after another
+  // Gets the stored form of a mark's name that is too long to be stored whole, and so cannot be told.
+  std::function<void(const std::string&)> on_cut_name;
+  Duration timeout;  // for each request
+};
+
 // The marks of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
 class MarkStore {
  public:
@@ -49,6 +70,8 @@ class MarkStore {
   virtual Result<BriefMarks> read_marks(const std::vector<MarkName>& marks, Instant deadline,
                                         Interrupt interrupt) = 0;
 
+  // Whether the last read has found no tables, which a write would then create.
+  virtual bool lacks_tables() { return false; }
   // Checks that a mark can be written, where a hold does not prove that. Errors: refused, system.
   virtual Status prepare_marks() { return {}; }
   // For a store whose marks may reach further than its locks. Keeps the hosts that share only the marks from
@@ -65,6 +88,15 @@ class MarkStore {
   // Mark::is_fixed. Never brings back a mark that is gone.
   virtual Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
                               Interrupt interrupt) = 0;
+
+  // Finds each mark and pause that exists throughout the call, perhaps more than once, in constant memory.
+  // Blocks for any number of requests. Errors also: those of `on_marks`.
+  virtual Status scan_marks(const MarkScan& scan) = 0;
+  // Writes those of `marks` that do not exist, and returns their number. The others last at least as long
+  // as before and as those given, and keep their content unless MarkOfLock::replaces is set. After an error,
+  // some may be written.
+  virtual Result<std::size_t> merge_marks(const std::vector<MarkOfLock>& marks, Instant deadline,
+                                          Interrupt interrupt) = 0;
 
   // False: there was no such mark.
   virtual Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) = 0;

@@ -95,7 +95,7 @@ struct Mark {
   ProcessInfo who;                         // who completed the work
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
-  std::int64_t until_wall_ms = 0;          // of a pause; 0: unknown
+  std::int64_t until_wall_ms = 0;          // 0: unknown
   bool is_fixed = false;                   // see Once::is_fixed
   MarkNote note = {};
   bool binds_all_users = false;  // of a pause in the default store: it is root's, and we are another user
@@ -109,6 +109,8 @@ struct BriefMark {
 
 // A mark is extended once less than this is left. So a job that finds it every minute writes once a day.
 inline constexpr Milliseconds k_mark_due = std::chrono::days(29);
+// For a scan that meets a mark without an end.
+inline constexpr Milliseconds k_life_of_endless_mark = std::chrono::days(3653);
 
 // A pause is stored as a mark, under a key that --once refuses. While it lasts, only nested runs get the
 // lock.

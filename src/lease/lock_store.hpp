@@ -27,6 +27,7 @@ struct Capabilities {
   bool host_only = false;           // the store does not exclude other hosts
   bool logs_events = true;          // false: journal/ has to pass each event to History::record()
   bool may_hide_locks = false;      // a user may have the right to take a lock, but not to inspect it
+  bool may_lose_data = false;       // another client or a restart may erase all that klock has stored
   // How long the statistics of a group last without use; nullopt: until their room is needed.
   std::optional<std::chrono::days> group_life = {};
 

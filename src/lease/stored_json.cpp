@@ -15,8 +15,6 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_text = 4096;
-
 // Most records of a lock are empty, and the parser is slow to reject an empty text.
 nlohmann::json parsed(std::string_view text) {
   return text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, false);
@@ -62,10 +60,10 @@ bool StoredJson::has(const char* member) const {
   return json_->contains(member);
 }
 
-std::string StoredJson::text(const char* member) const {
+std::string StoredJson::text(const char* member, std::size_t limit) const {
   const auto found = json_->find(member);
   if (found == json_->end() || !found->is_string()) return {};
-  return std::string(first_bytes(found->get_ref<const std::string&>(), k_longest_text));
+  return std::string(first_bytes(found->get_ref<const std::string&>(), limit));
 }
 
 std::int64_t StoredJson::number(const char* member) const {

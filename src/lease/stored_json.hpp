@@ -24,8 +24,8 @@ class StoredJson {
   bool is_object() const;
   bool has(const char* member) const;
 
-  std::string text(const char* member) const;     // cut to 4096 bytes
-  std::int64_t number(const char* member) const;  // also 0 if negative or out of range
+  std::string text(const char* member, std::size_t limit = 4096) const;  // cut to `limit` bytes
+  std::int64_t number(const char* member) const;                         // also 0 if negative or out of range
   bool flag(const char* member) const;
   Mode mode(const char* member) const;  // exclusive unless the member says shared or slots
 

@@ -22,6 +22,10 @@ Result<std::string> setup_sql(const StoreUrl& url) {
   return failure(ErrorKind::usage, "--sql applies only to PostgreSQL", "pass the URL that the jobs will use");
 }
 
+bool may_be_paused_on_host(const std::string& lock_key) {
+  return may_be_paused_by_default(lock_key);
+}
+
 std::optional<Finding> exclusion_gap(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
   return local != nullptr ? missing_exclusion(local->directory) : std::nullopt;

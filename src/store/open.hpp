@@ -17,6 +17,9 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
 // usage if the store is no database, config.
 Result<std::string> setup_sql(const StoreUrl& url);
 
+// A quick look for every run on a server: false only if this user's default store has no pause of the lock.
+bool may_be_paused_on_host(const std::string& lock_key);
+
 // Explains why the locks of a local store do not exclude everyone they should. Returns nullopt if no such gap
 // is found, and for every other kind of store. Creates nothing.
 std::optional<Finding> exclusion_gap(const StoreUrl& url);

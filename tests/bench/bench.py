@@ -24,6 +24,7 @@ import keepers  # noqa: E402
 import latency  # noqa: E402
 import long_lists  # noqa: E402
 import many_users  # noqa: E402
+import moves  # noqa: E402
 import ratios  # noqa: E402
 import readers  # noqa: E402
 import readme  # noqa: E402
@@ -43,7 +44,7 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
             "each": each_items.each, "rates": each_rates.rates, "calls": several_calls.several_calls,
             "marks": expired_marks.expired_marks, "lists": long_lists.long_lists, "files": long_lists.files,
-            "users": many_users.many_users}
+            "users": many_users.many_users, "moves": moves.moves}
 
 
 def parse():

@@ -65,7 +65,7 @@ class Reader:
 
     def start(self, line):
         self.typed.add(bare(line))
-        for shown, ours in (("sudo ", ""), ("/var/lock", ".")):
+        for shown, ours in (("sudo ", ""), ("/var/lock", "."), ("--url local: ", f"--url {self.local_url} ")):
             line = line.replace(shown, ours)
         script = self.directory / f"line{len(self.jobs)}"  # A line may call its own script.
         script.write_text(f"#!/bin/sh\n{line}\n")
@@ -107,7 +107,8 @@ def terminal(reader, text):
 
 def silent_lines(reader, lines):
     for line in lines:
-        if (end := reader.run(line.replace("\\", ""))) != ("", 0):
+        end = reader.run(line.replace("\\", ""))
+        if end[1] != 0 or not re.fullmatch(r"added 2 of 2 marks, .*\n" if "restore" in line else "", end[0]):
             yield f"{line}: {end}"
 
 

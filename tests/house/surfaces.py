@@ -10,12 +10,12 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 SUBCOMMANDS = (
     "run", "each", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
-    "jobs", "pause", "resume", "once", "doctor", "completion"
+    "jobs", "pause", "resume", "once", "dump", "restore", "doctor", "completion"
 )
 # Parsed everywhere, but offered only where they mean something.
 NOT_OFFERED = {
-    "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "completion"},
-    "--key": {"each", "flock", "list", "watch", "stats", "jobs", "doctor", "completion"},
+    "--json": {"acquire", "renew", "check", "release", "wait", "watch", "force-release", "pause", "resume", "dump", "restore", "completion"},
+    "--key": {"each", "flock", "list", "watch", "stats", "jobs", "restore", "doctor", "completion"},
 }
 
 

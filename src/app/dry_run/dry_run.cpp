@@ -100,6 +100,7 @@ int show_dry_run(const RunRequest& request, const Context& context, bool is_for_
   auto plan = make_plan(request, context);
   if (!plan) return fail(plan.error());
   plan->is_for_file = is_for_file;
+  if (!is_for_file) plan_move_check(request, context, *plan);
   DryRunReport report = describe_plan(request, context, *plan);
   int status = forecast_start(request.name, context, *plan, report);
   if (status == k_exit_ok) {

@@ -90,7 +90,8 @@ std::vector<LockName> planned_locks(const Plan& plan) {
 
 Result<Forecast> forecast_in_store(const Context& context, const Plan& plan, DryRunReport& report,
                                    bool has_file) {
-  auto forecast = ask_for_forecast(context, plan, report, has_file);
+  const Status checked = plan.move_check ? plan.move_check->run({}) : Status();
+  auto forecast = checked ? ask_for_forecast(context, plan, report, has_file) : Unexpected(checked.error());
   if (forecast || !is_transient(forecast.error().kind)) return forecast;
   const Settings& settings = context.settings;
   const std::string outage = forecast.error().what + "; --if-unavailable ";

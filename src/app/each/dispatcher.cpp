@@ -2,6 +2,7 @@
 #include "app/each/dispatcher.hpp"
 
 #include "app/each/earlier_marks.hpp"
+#include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "util/exit_status.hpp"
@@ -40,7 +41,8 @@ std::optional<Instant> Dispatcher::advance() {
       continue;
     }
     if (schedule_.has_read_marks()) state_.update(schedule_);
-    if (step == wait || !held_.empty())
+    if (schedule_.has_read_marks() && schedule_.counts().done > 0) keep_witness();
+    if (step == wait || !held_.empty() || is_keeping_witness_)
       return has_started_ || !schedule_.is_first_pass() ? std::min(until, show_progress()) : until;
     if (is_raised(interrupt_) || std::exchange(is_last_recount_, true)) return std::nullopt;
     schedule_.recount_all();  // other invocations may have done the rest while our last items ran
@@ -97,10 +99,18 @@ void Dispatcher::ask(Request request, Then then) {
 
 void Dispatcher::read_first_marks() {
   const Items items = schedule_.begin_reading_marks();
-  ask([this, items,
-       extends = can_extend_] { return read_marks_at_start(batch_, context_, items, extends, interrupt_); },
+  MarkStore* const host = invocation_.move_check ? invocation_.move_check->host_marks_to_check() : nullptr;
+  ask(
+      [=, this, extends = can_extend_] {
+        return read_marks_at_start(batch_, context_, items, extends, host, interrupt_);
+      },
       [this, items](Result<MarksAtStart>& found) {
         if (!found) return on_failed_request(found.error());
+        if (!found->marked_on_host.empty()) {
+          schedule_.on_failed_request();
+          state_.drop_result();
+          return on_fatal_error(invocation_.move_check->marked_on_host(found->marked_on_host));
+        }
         on_store_works();
         for (std::size_t i = 0; i < items.size(); ++i) {
           is_list_known_ |= found->marks[i].name.has_value();
@@ -113,6 +123,22 @@ void Dispatcher::read_first_marks() {
         if (found->refused.error) left_.add_refused(*found->refused.error, found->refused.positions.size());
         schedule_.on_marks(done_flags(found->marks), BootClock::now(), found->refused.positions);
       });
+}
+
+void Dispatcher::keep_witness() {
+  Witness* const witness = invocation_.witness;
+  const Duration life = settings_.once_ttl.value;
+  if (witness == nullptr || is_keeping_witness_ || !witness->is_due(life)) return;
+  is_keeping_witness_ = true;
+  // An invocation that ends early has only a moment for it, as the store may be away.
+  const auto task = [=, this,
+                     longest = is_raised(interrupt_) ? JobWriter::k_brief : settings_.store_timeout.value] {
+    std::optional<StoreTurn> turn(std::in_place, batch_.store_access, context_);
+    witness->keep(life, std::min(turn->deadline(), BootClock::now() + longest), {});
+    turn.reset();
+    witness->write_memo();
+  };
+  invocation_.tasks.run(task, [this] { is_keeping_witness_ = false; });
 }
 
 void Dispatcher::inspect() {

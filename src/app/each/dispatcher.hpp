@@ -47,6 +47,7 @@ class Dispatcher final : public HeldItems::Listener {
   template <class Request, class Then>
   void ask(Request request, Then then);
   void read_first_marks();
+  void keep_witness();
   void inspect();
   Instant rest() const;
   void on_inspected(Inspection& found);
@@ -88,6 +89,7 @@ class Dispatcher final : public HeldItems::Listener {
   std::size_t confirmations_ = 0;  // of the invocation's lease, since the store has begun to refuse
   bool can_extend_ = true;
   bool has_started_ = false;
+  bool is_keeping_witness_ = false;
   bool is_last_recount_ = false;
   bool is_list_known_ = false;          // an item had a mark, or was running
   std::set<ItemIndex> earlier_paused_;  // see find_earlier_pauses()

@@ -17,10 +17,6 @@ void add_earlier_versions(MarkQuery& query, std::size_t owner, const Batch& batc
 
 }  // namespace
 
-std::string key_of_start(const std::string& key) {
-  return " started " + key;
-}
-
 Claim claim_of_start(Claim claim) {
   claim.once->key = key_of_start(claim.once->key);
   return claim;

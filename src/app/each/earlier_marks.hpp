@@ -8,10 +8,9 @@
 
 namespace klock {
 
-// The key and the claim for a mark that says that the item's file has been started. From then on its earlier
+// The claim for a mark that says that the item's file has been started. From then on its earlier
 // marks do not count, which cannot all be found and removed. A mark with a note has the same effect, and
 // takes the place of this one. This is a stored format.
-std::string key_of_start(const std::string& key);
 Claim claim_of_start(Claim claim);
 
 // Adds each name under which any release may have marked `item`.

@@ -8,6 +8,8 @@
 #include "app/each/holds/hold_table.hpp"
 #include "app/each/holds/pipelined_holds.hpp"
 #include "app/each/progress_line.hpp"
+#include "app/moves/move_check.hpp"
+#include "app/moves/witness.hpp"
 #include "app/run/pending_messages.hpp"
 
 namespace klock {
@@ -53,6 +55,8 @@ struct Invocation {
   ScheduleLimits limits;
   PipelinedHolds& holds;
   TaskRunner& tasks;
+  const MoveCheck* move_check = nullptr;        // once it has run
+  Witness* witness = nullptr;                   // nullptr: its marks need none
   PendingMessages messages{context, SIZE_MAX};  // no item starts while there are any
   CommandOutcome end = {};                      // of the invocation, as the work of its run
 

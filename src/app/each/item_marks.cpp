@@ -144,10 +144,31 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
   return refused;
 }
 
+Result<std::string> find_marked_on_host(const Batch& batch, const Context& context, MarkStore& host,
+                                        const Items& items, const ItemMarks& own, Interrupt interrupt) {
+  MarkQuery query;
+  for (std::size_t i = 0; i < items.size(); ++i)
+    if (own.empty() || !own[i].is_done) add_all_names(query, i, batch, items[i]);
+  const BriefMarks found = host.read_marks(query.names, k_never, {}).value_or(BriefMarks());
+  Items marked;
+  for (std::size_t k = 0; k < found.size(); ++k)
+    if (const ItemIndex item = items[query.owners[k]];
+        found[k] &&
+        (query.names[k].key != batch.key || batch.is_done_by(item, found[k]->note, cached_file_state)))
+      marked.push_back(item);
+  KLOCK_TRY(marks,
+            own.empty() ? read_all_marks(batch, context, marked, interrupt) : ItemMarks(marked.size()));
+  for (std::size_t i = 0; i < marked.size(); ++i)
+    if (!marks[i].is_done) return batch.quoted(marked[i]);
+  return std::string();
+}
+
 Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
-                                         bool extends, Interrupt interrupt) {
+                                         bool extends, MarkStore* host, Interrupt interrupt) {
   KLOCK_TRY(marks, read_all_marks(batch, context, items, interrupt));
   MarksAtStart found{std::move(marks)};
+  if (host != nullptr)
+    found.marked_on_host = *find_marked_on_host(batch, context, *host, items, found.marks, interrupt);
   if (extends) found.extended = extend_marks(batch, context, found.marks, interrupt);
   if (!found.extended && found.extended.error().kind == ErrorKind::unreachable)
     return Unexpected(found.extended.error());

@@ -45,15 +45,22 @@ struct RefusedItems {
 RefusedItems find_refused_items(const Batch& batch, const Context& context, const Items& items,
                                 const ItemMarks& own = {});
 
+// Names one of `items` that is pending by its `own` marks, but that `host`, the default store, would skip;
+// "": there is none. If `own` is empty, reads those marks where they matter. The default store's errors count
+// as no marks.
+Result<std::string> find_marked_on_host(const Batch& batch, const Context& context, MarkStore& host,
+                                        const Items& items, const ItemMarks& own, Interrupt interrupt);
+
 struct MarksAtStart {
   ItemMarks marks;
   RefusedItems refused = {};
   Status extended = {};
+  std::string marked_on_host = {};
 };
-// Calls read_all_marks() and find_refused_items(). With `extends`, also extends the marks that are done, if
-// they are of a key of --once without --once-ttl.
+// Calls read_all_marks(), find_refused_items(), and find_marked_on_host() if `host` is set. With `extends`,
+// also extends the marks that are done, if they are of a key of --once without --once-ttl.
 Result<MarksAtStart> read_marks_at_start(const Batch& batch, const Context& context, const Items& items,
-                                         bool extends, Interrupt interrupt);
+                                         bool extends, MarkStore* host, Interrupt interrupt);
 
 // Removes the marks of `items`, also those of previews and of earlier releases, and returns how many items
 // had one.

@@ -2,6 +2,7 @@
 #include "app/each/whole_list.hpp"
 
 #include "app/each/earlier_marks.hpp"
+#include "app/moves/witness.hpp"
 #include "output/dry_run_report.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
@@ -77,7 +78,41 @@ std::string line_of_item(const Batch& batch, const Context& context, ItemIndex i
 
 }  // namespace
 
+PlannedWork planned_work(const Batch& batch, const Context& context) {
+  const EachRequest& request = batch.request;
+  PlannedWork work{
+      .request = request, .lock = batch.names.batch(), .key = batch.key, .has_dispatcher = !request.dry_run};
+  work.clear_command =
+      context.command("each", "--clear " +
+                                  (request.once_key ? "--once " + shell_word(*request.once_key) + ' ' : "") +
+                                  lock_arguments(request.name)) +
+      " </dev/null";
+  work.is_pending = [&](Interrupt interrupt) -> Result<bool> {
+    bool is_pending = false;
+    KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
+      KLOCK_TRY(marks, read_all_marks(batch, context, is_pending ? Items() : some, interrupt));
+      is_pending |= !std::ranges::all_of(marks, &ItemMark::is_done);
+      return {};
+    }));
+    return is_pending;
+  };
+  work.may_be_marked_on_host = [](const Context&) { return true; };
+  work.find_marked_on_host = [&](const Context& host, Interrupt interrupt) -> Result<std::string> {
+    std::string marked;
+    KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
+      if (!marked.empty() || is_raised(interrupt)) return {};
+      KLOCK_TRY(one, find_marked_on_host(batch, context, *host.store->facets().marks, some, {}, interrupt));
+      marked = std::move(one);
+      return {};
+    }));
+    return marked;
+  };
+  return work;
+}
+
 Status print_item_states(const Batch& batch, const Context& context) {
+  const KeptConnection connection(*context.store);
+  KLOCK_CHECK(MoveCheck(context, planned_work(batch, context)).run({}));
   std::vector<StoredState> states;
   std::optional<Error> refusal;
   KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) {
@@ -98,12 +133,14 @@ Status print_item_states(const Batch& batch, const Context& context) {
 }
 
 Result<int> clear_items(const Batch& batch, const Context& context) {
+  const KeptConnection connection(*context.store);
   std::size_t cleared = 0;
   KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
     KLOCK_TRY(count, clear_marks(batch, context, some));
     cleared += count;
     return {};
   }));
+  KLOCK_CHECK(waive(context, {batch.names.batch(), batch.key}));
   const std::size_t items = batch.texts.size();
   KLOCK_CHECK(write_stdout(batch.request.json
                                ? cleared_json(cleared, items)

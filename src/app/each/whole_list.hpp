@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: MIT
-// The two forms of `klock each` that go through the whole list without a lock or a command. Each uses one
+// The parts of `klock each` that go through the whole list without a lock or a command. Each uses one
 // connection, and each request may take --store-timeout. Errors: the store's, system.
 #pragma once
 
 #include "app/each/batch.hpp"
+#include "app/moves/move_check.hpp"
 
 namespace klock {
+
+// `batch` for a MoveCheck, whose functions go through the list until they have their answer.
+PlannedWork planned_work(const Batch& batch, const Context& context);
 
 // --dry-run. Prints nothing unless it has read the states of all items.
 Status print_item_states(const Batch& batch, const Context& context);

@@ -64,10 +64,4 @@ bool is_preview(const EachRequest& request) {
   return !request.command.empty() && request.command.front() == "echo";
 }
 
-// No key of --once has a control character. Unlike a space, it survives a shell's loop over the keys of a
-// store.
-std::string key_of_preview(const std::string& key) {
-  return key + '\x1f' + "echo";
-}
-
 }  // namespace klock

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 // Decides whether a mark counts for the work at hand, for `run --once` and for the items of `each`, and makes
-// the notes by which it decides. Keys and notes are stored formats. All functions are pure.
+// the notes by which it decides. Notes are a stored format. All functions are pure.
 #pragma once
 
 #include "app/marks/file_state.hpp"
 #include "app/requests.hpp"
+#include "jobs/mark_keys.hpp"
 #include "lease/lock_state.hpp"
 #include "util/result.hpp"
 
@@ -38,6 +39,5 @@ MarkNote note_of_file(const FileDetails& before, const FileDetails& after);
 // A line with the command `echo` is a preview of the real line. Its marks have a key of their own, which no
 // other line reads. The marks under `key` count for it too.
 bool is_preview(const EachRequest& request);
-std::string key_of_preview(const std::string& key);
 
 }  // namespace klock

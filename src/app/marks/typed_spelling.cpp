@@ -57,10 +57,14 @@ Result<std::optional<Mark>> find_mark(LockStore& store, const LockName& lock, co
   return read_typed_mark(store, typed_mark_name(lock, once), deadline);
 }
 
+bool is_extended(const Once& once, const Mark& found) {
+  return !once.is_fixed && !found.is_fixed && found.expires_in && *found.expires_in < k_mark_due;
+}
+
 Status extend_mark(LockStore& store, const Claim& claim, const Mark& found, Instant deadline,
                    Interrupt interrupt) {
   const Once& once = *claim.once;
-  if (once.is_fixed || found.is_fixed || !found.expires_in || *found.expires_in >= k_mark_due) return {};
+  if (!is_extended(once, found)) return {};
   KLOCK_TRY(marks, store.marks());
   return marks->extend_marks(mark_names(claim.lock, once), once.keep, deadline, interrupt);
 }

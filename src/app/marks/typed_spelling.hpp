@@ -17,8 +17,9 @@ std::vector<MarkName> mark_names(const LockName& lock, const Once& once);
 Result<std::optional<Mark>> find_mark(LockStore& store, const LockName& lock, const Once& once,
                                       Instant deadline);
 
-// Call it when `found` has skipped the work. Extends the mark, unless the run or the mark has a time of
-// its own.
+// Call it when `found` has skipped the work. Extends the mark if is_extended(): it is due, and neither the
+// run nor the mark has a time of its own.
+bool is_extended(const Once& once, const Mark& found);
 Status extend_mark(LockStore& store, const Claim& claim, const Mark& found, Instant deadline,
                    Interrupt interrupt);
 

@@ -5,6 +5,7 @@
 #include "app/jobs/job_owner.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/marks/emptied_output.hpp"
+#include "app/marks/typed_spelling.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "app/run/shell_command.hpp"
 #include "holder/hold_environment.hpp"
@@ -12,6 +13,7 @@
 #include "output/shell_quote.hpp"
 #include "supervise/program.hpp"
 #include "util/files/base_name.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <sys/stat.h>
 
@@ -166,6 +168,32 @@ std::optional<Plan::Missing> find_command(CommandOptions& command) {
   auto missing = command.program.empty() ? find(command.argv, command.program) : std::nullopt;
   wait_for_setsid(command);
   return missing;
+}
+
+void plan_move_check(const RunRequest& request, const Context& context, Plan& plan) {
+  const Claim& claim = plan.claims.front();
+  PlannedWork work{request, claim.lock, plan.job_lock, claim.job->name};
+  if (claim.once) {
+    const auto mark_in = [lock = claim.lock, once = *claim.once](const Context& place) {
+      return find_mark(*place.store, lock, once, place.deadline());
+    };
+    work.key = claim.once->key;
+    const bool needs_dashes = request.once->starts_with('-') && !request.name.starts_with('-');
+    work.clear_command =
+        context.command("once", "clear " + lock_arguments(request.name, request.key) +
+                                    (needs_dashes ? " -- " : " ") + shell_word(*request.once));
+    work.is_pending = [=, &context](Interrupt) {
+      return mark_in(context).transform([](const auto& mark) { return !mark; });
+    };
+    work.may_be_marked_on_host = [=, wanted = plan.work](const Context& host) {
+      const auto mark = mark_in(host).value_or(std::nullopt);
+      return mark && match_mark(mark->note, wanted) == MarkMatch::done;
+    };
+    work.find_marked_on_host = [=, &context, key = *request.once](const Context&, Interrupt) {
+      return mark_in(context).transform([&](const auto& mark) { return mark ? "" : key; });
+    };
+  }
+  plan.move_check = std::make_unique<MoveCheck>(context, std::move(work));
 }
 
 Result<Plan> make_plan(const RunRequest& request, const Context& context) {

@@ -5,6 +5,7 @@
 #include "app/context.hpp"
 #include "app/locking/pool.hpp"
 #include "app/marks/mark_match.hpp"
+#include "app/moves/move_check.hpp"
 #include "app/requests.hpp"
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
@@ -32,7 +33,8 @@ struct Plan {
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
   WantedWork work;                   // of --once
   MarkNote note;                     // for its mark
-  std::optional<Missing> missing;    // if set, no lock is acquired
+  std::unique_ptr<MoveCheck> move_check;  // except for `klock flock`; see plan_move_check()
+  std::optional<Missing> missing;         // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;
   bool is_invocation = false;  // of `klock each`, so a guard that still lives has another command
@@ -41,6 +43,9 @@ struct Plan {
 
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
+
+// Sets Plan::move_check for `klock run`. Blocks for as long as the state directory does.
+void plan_move_check(const RunRequest& request, const Context& context, Plan& plan);
 
 // These two are the parts of make_plan() that concern the command. The second sets CommandOptions::program
 // if that is empty, which blocks for as long as the file system does.

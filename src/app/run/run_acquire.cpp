@@ -4,6 +4,7 @@
 #include "app/locking/newest_wins.hpp"
 #include "app/locking/overdue.hpp"
 #include "app/marks/typed_spelling.hpp"
+#include "app/moves/witness.hpp"
 #include "app/run/pause_check.hpp"
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -70,6 +71,13 @@ class LockWait {
                                                      context.deadline(), interrupt_);
     if (!extended)
       context.tell(run_.request.name, "the mark could not be extended: " + extended.error().what);
+    if (!superseded) {
+      const Claim& claim = run_.plan.claims.front();
+      const bool is_longer = extended && is_extended(*claim.once, done.mark);
+      const Duration life =
+          is_longer ? claim.once->keep : done.mark.expires_in.value_or(k_life_of_endless_mark);
+      keep_witness(context, {claim.lock, claim.once->key}, life, is_longer, context.deadline(), interrupt_);
+    }
     run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
                         run_.settings.skip_exit_code.value);
   }
@@ -108,7 +116,7 @@ class LockWait {
         run_.context(), run_.plan, [this](const Claim& claim) { return start(claim); },
         [this](const Lease& lease) { record_joined_start(run_, lease); });
     LockSet& locks =
-        run_.locks.emplace([this](const Claim& claim) { return pauses_->acquire(claim); }, run_.plan.claims);
+        run_.locks.emplace([this](const Claim& claim) { return checked(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, run_.context().deadline(), interrupt_);
     auto command = GuardedCommand::prepare(run_.plan.command);
@@ -127,6 +135,13 @@ class LockWait {
       run_.outcome.report.name = locks.first().name = pool_->asked().as_typed();
     }
     return result;
+  }
+
+  std::unique_ptr<Acquisition> checked(const Claim& claim) {
+    auto acquisition = pauses_->acquire(claim);
+    if (!run_.plan.move_check || claim.earlier_locks > 0 || run_.fallback.fallback() != Fallback::none)
+      return acquisition;
+    return after_move_check(*run_.plan.move_check, *run_.context().store, std::move(acquisition));
   }
 
   std::unique_ptr<Acquisition> start(const Claim& claim) {
@@ -170,6 +185,7 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
     if (run.fallback.is_locked()) run.outcome.acquired(lease->fence);
     return true;
   }
+  if (!acquisition && run.plan.move_check && run.plan.move_check->has_refused()) KLOCK_CHECK(acquisition);
   // The store has answered, even if only that the claim does not fit the lock's holders.
   if (acquisition ? !std::holds_alternative<Interrupted>(*acquisition)
                   : exit_status(acquisition.error().kind) == k_exit_config)

@@ -2,6 +2,7 @@
 // What the guard of a run does once the klock process is dead. It attaches to the holds anew, because replies
 // on the inherited connections were meant for that process.
 #include "app/holds/blocking_endings.hpp"
+#include "app/moves/witness.hpp"
 #include "app/run/run.hpp"
 #include "app/run/survivors.hpp"
 #include "app/stop/unstoppable.hpp"
@@ -45,6 +46,9 @@ void mark_in_guard(Run& run, Instant deadline) {
   endings.finish();
   run.in_guard.has_succeeded = !ending.outcome().flush_error;
   run.in_guard.is_signalled = endings.is_signalled();
+  if (const Claim& claim = run.plan.claims.front(); ending.outcome().mark == HoldOutcome::Mark::added)
+    keep_witness(context, {claim.lock, claim.once->key}, claim.once->keep, true, context.deadline(),
+                 Interrupt{signals.get()});
 }
 
 }  // namespace

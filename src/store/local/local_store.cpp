@@ -22,6 +22,7 @@
 #include "store/local/session/local_acquisition.hpp"
 #include "store/local/session/token_hold.hpp"
 
+#include <sys/auxv.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -115,6 +116,14 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
   void flush_marks() override { marks_.directory().flush(); }
   Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant, Interrupt) override {
     return marks_.extend(marks, keep);
+  }
+  Status scan_marks(const MarkScan& scan) override {
+    if (!host_) KLOCK_CHECK(directory_->check());
+    return marks_.scan(scan);
+  }
+  Result<std::size_t> merge_marks(const std::vector<MarkOfLock>& marks, Instant, Interrupt) override {
+    KLOCK_CHECK(host_ ? prepare_marks() : directory_->prepare());
+    return marks_.merge(marks);
   }
   Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant) override {
     return marks_.clear(lock.key, key);
@@ -357,6 +366,15 @@ std::unique_ptr<LockStore> open_local_store(const std::string& directory, const 
                                             const std::string& cross_user) {
   return std::make_unique<LocalStore>(directory, directory.empty() ? default_state_directory() : directory,
                                       prefix, cross_user);
+}
+
+bool may_be_paused_by_default(const std::string& lock_key) {
+  const uid_t uid = static_cast<uid_t>(getauxval(AT_EUID));  // geteuid(2) would be a further system call
+  const auto has_pause = [&](const std::string& directory) {
+    return Marks(StateDirectory::of_one_user(directory)).pause_of(lock_key).has_value();
+  };
+  return has_pause(usual_state_directory(uid)) || has_pause(account_directory(uid)) ||
+         (uid != 0 && has_pause(account_directory(0)));
 }
 
 std::optional<Finding> missing_exclusion(const std::string& directory) {

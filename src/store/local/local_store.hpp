@@ -19,6 +19,9 @@ std::unique_ptr<LockStore> open_local_store(const std::string& directory, const 
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
                                             const std::string& cross_user);
 
+// False only if the default store has no pause of the lock for this user. Takes three system calls then.
+bool may_be_paused_by_default(const std::string& lock_key);
+
 // If `directory` is a default directory whose locks fail to exclude other users, returns the reason.
 // Otherwise returns nullopt.
 std::optional<Finding> missing_exclusion(const std::string& directory);

@@ -98,6 +98,12 @@ class Store final : public LockStore,
                       Interrupt interrupt) override {
     return done(extend_mark_rows(database(), marks, keep, {deadline, interrupt}));
   }
+  Status scan_marks(const MarkScan& scan) override { return done(scan_mark_rows(database(), scan)); }
+  Result<std::size_t> merge_marks(const std::vector<MarkOfLock>& marks, Instant deadline,
+                                  Interrupt interrupt) override {
+    return done(merge_mark_rows(database(), marks, {deadline, interrupt}));
+  }
+  bool lacks_tables() override { return database().lacks_schema(); }
   Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) override {
     return done(delete_mark(database(), lock.key, key, {deadline}));
   }

@@ -11,6 +11,7 @@
 #include "store/redis/query/event_log.hpp"
 #include "store/redis/query/expired_holds.hpp"
 #include "store/redis/query/lock_reader.hpp"
+#include "store/redis/query/many_marks.hpp"
 #include "store/redis/query/statistics.hpp"
 #include "store/redis/schema/foreign.hpp"
 #include "store/redis/schema/keys.hpp"
@@ -39,7 +40,7 @@ class Store final : public LockStore,
                     Connections {
  public:
   Store(Topology topology, const std::string& prefix, Scripting scripting)
-      : LockStore({.may_hide_locks = true, .group_life = k_least_group_life}),
+      : LockStore({.may_hide_locks = true, .may_lose_data = true, .group_life = k_least_group_life}),
         topology_(std::move(topology)),
         prefix_(prefix),
         scripting_(scripting) {}
@@ -73,6 +74,16 @@ class Store final : public LockStore,
   Status add_marks(const std::vector<NewMark>& marks, Instant deadline, Interrupt interrupt) override;
   Status extend_marks(const std::vector<MarkName>& marks, Duration keep, Instant deadline,
                       Interrupt interrupt) override;
+  Status scan_marks(const MarkScan& scan) override {
+    LockReader reader = new_reader();
+    return plain(scan_mark_keys(topology_, reader, scan));
+  }
+  Result<std::size_t> merge_marks(const std::vector<MarkOfLock>& marks, Instant deadline,
+                                  Interrupt interrupt) override {
+    const KeptConnection connection(*this);
+    LockReader reader = new_reader();
+    return plain(merge_mark_keys(reader, marks, deadline, interrupt));
+  }
   Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant deadline) override;
   Status clear_marks(const std::vector<MarkName>& marks, Instant deadline) override;
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,

@@ -173,7 +173,8 @@ def test_a_cache_keeps_evicting_and_the_locks_move(configured, make_klock):
     del klock.env["KLOCK_ALLOW_EVICTION"]
     remedy = examine(klock)["eviction"]["remedy"]
     assert "CONFIG SET" not in remedy and "klock-redis(7)" in remedy
-    run_from_manual("move", cache.port, **{"OLD": "127.0.0.1", "NEW 6379": f"127.0.0.1 {own.port}"})
+    move = klock.start_program("sh", "-c", '"$0" pause "*" --for 1h && "$0" dump | "$0" restore --url $1 && "$0" resume --url $1 "*"', klock.path, own.url)
+    assert move.wait() == 0, move.err
     assert not once(make_klock(own.url))
 
 

@@ -17,6 +17,7 @@ lock=$(klock acquire n); eval "$lock"; klock renew n; klock check n; klock statu
 klock release n; klock wait n; klock acquire --for 1h n; klock force-release --yes n
 klock jobs; klock pause n --for 1h; klock resume n; klock jobs --forget n
 seq 3 | klock each -P 2 n true; seq 4 | klock each --dry-run n; seq 4 | klock each --clear n; echo /bin/sh | klock each --changed n true
+klock dump | klock restore --prefix copy:
 klock log; klock stats; klock stats --prometheus; klock doctor || test $? = 1; klock completion bash"""
 
 

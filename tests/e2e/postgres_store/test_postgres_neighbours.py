@@ -188,7 +188,8 @@ def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres)
                   "(SELECT * FROM klock.events WHERE uncounted IS NOT NULL ORDER BY id LIMIT 1) AS first, generate_series(1, 11000)")
     assert on_postgres.run("acquire", "--for", "1h", "abandoned").status == 0
     postgres.psql(f"UPDATE klock.locks SET changed_us = changed_us - {MONTH_US}",
-                  *(f"UPDATE klock.{table} SET expires_us = expires_us - {MONTH_US}" for table in ("marks", "newest", "entries")))
+                  *(f"UPDATE klock.{table} SET expires_us = expires_us - {MONTH_US}" for table in ("marks", "newest", "entries")),
+                  f"UPDATE klock.marks SET expires_us = expires_us - {MONTH_US} WHERE key LIKE '%witness'")  # It outlasts its mark.
     runs = []
 
     def is_tidy():

@@ -208,6 +208,24 @@ class MarksOfJobs:
 
 
 @fact
+class Witness:
+    """Only a server has one."""
+
+    def make(store):
+        needs(store.klock, "dump", "--record-output")
+        do(store.klock, "run", "--once", "k", "audit", "true")
+        do(store.klock, "once", "clear", "audit", "earlier", status=1)
+        return [(entry["type"], entry["key"], entry.get("note")) for entry in Witness.entries(store.klock)]
+
+    def entries(klock):
+        return sorted((entry for entry in map(json.loads, do(klock, "dump", "audit").out.splitlines()) if entry["type"] in ("witness", "waiver")),
+                      key=lambda entry: entry["type"])
+
+    def check(store, made):
+        assert [[entry["type"], entry["key"], entry.get("note")] for entry in Witness.entries(store.klock)] == made
+
+
+@fact
 class StartOfAnItem:
     def make(store):
         needs(store.klock, "each", "--no-run-if-empty")

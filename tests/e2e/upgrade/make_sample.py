@@ -8,7 +8,7 @@ import socket
 import time
 
 import pytest
-from support import snapshots, stored_facts
+from support import dumps, snapshots, stored_facts
 
 SETTINGS = ['prefix = "app:"', 'ttl = "2m"', 'store-timeout = "7s"', 'wait = "10m"', "conflict-exit-code = 9", "max-waiters = 20",
             'overdue = "6h"', 'signal = "INT"', 'kill-after = "20s"', "tree = true", 'on-lost = "warn"', 'on-gone = "reclaim"',
@@ -33,6 +33,8 @@ def test_save_store(request, kind):
     for name, fact in stored_facts.FACTS.items():
         with contextlib.suppress(stored_facts.Lacking):
             facts[name] = fact.make(store)
+    if kind == "redis" and "Witness" in facts:
+        save("redis.jsonl", dumps.dump(store.klock, "--record-output").strip())
     save(f"{kind}.json", json.dumps({"facts": facts, "entries": store.dump(), "time": int(time.time()) + 1,
                                      "boot_ns": time.clock_gettime_ns(time.CLOCK_BOOTTIME), "boot_id": snapshots.boot_id()}, indent=1))
 

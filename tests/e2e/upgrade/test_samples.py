@@ -10,7 +10,7 @@ import tempfile
 import time
 
 import pytest
-from support import snapshots
+from support import dumps, snapshots
 from support.stored_facts import FACTS
 
 SAMPLES = pathlib.Path(__file__).with_name("samples")
@@ -55,6 +55,36 @@ def test_each_fact_of_a_sample_is_found(store_at, sample):
     for subcommand in "list", "log", "stats", "jobs":
         done = store.klock.run(subcommand, "--json")
         assert (done.status, done.err) == (0, "") and "damaged" not in done.out, subcommand
+
+
+# These are about what a dump leaves out, or about the host and its users.
+NOT_DUMPED = {"LogAndStatistics", "LogOfItems", "Results", "MaintenanceHold", "UsersOfAHost", "Witness"}
+MOVES = [pytest.param(sample, kind, id=f"{name}-to-{kind}", marks=[] if name.startswith("0.7.0") else [pytest.mark.deep])
+         for name, sample in STORES.items() for kind in snapshots.KINDS]
+
+
+def check_restore(store_at, sample, text, kind):
+    target = store_at(kind, sample["time"])
+    target.other_users = ()
+    target.klock.env["KLOCK_PREFIX"] = "moved:"
+    dumps.restore(target.klock, text)
+    facts = facts_with("check", sample)
+    for fact, made in facts.items():
+        if fact.__name__ not in NOT_DUMPED:
+            fact.check(target, made)
+    assert FACTS["MaintenanceHold"] not in facts or not target.klock.is_free("shop")
+
+
+@pytest.mark.parametrize("sample, kind", MOVES)
+def test_the_work_of_a_sample_stays_done_after_a_dump_and_a_restore(store_at, sample, kind):
+    store = store_at(sample["kind"], sample["time"])
+    store.load(entries_in_this_boot(sample))
+    check_restore(store_at, sample, dumps.dump(store.klock, "--record-output"), kind)
+
+
+@pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/redis.jsonl")), ids=lambda path: path.parent.name)
+def test_the_dump_in_a_sample_is_restored(store_at, path):
+    check_restore(store_at, STORES[f"{path.parent.name}-redis"], path.read_text(), "redis")
 
 
 @pytest.mark.parametrize("sample, fact, made", [pytest.param(sample, fact, made, id=f"{name}-{fact.__name__}") for name, sample in STORES.items()

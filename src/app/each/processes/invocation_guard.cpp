@@ -41,6 +41,15 @@ class InvocationGuard {
     add_marks(find_new_successes(), disks);
   }
 
+  // The thread of the holds has the other connection.
+  void keep_witness_of_marks() const {
+    const auto is_done = [this](std::size_t i) { return table_[i].state == ItemState::succeeded; };
+    if (batch_.is_preview || std::ranges::none_of(rows_in_use(), is_done)) return;
+    const Context context = reopen_context(context_);
+    keep_witness(context, {batch_.names.batch(), batch_.key}, context.settings.once_ttl.value, false,
+                 context.deadline(), Interrupt{signals_.get()});
+  }
+
   void release_items() {
     if (!is_working_) return;
     const std::vector<std::size_t> rows = rows_in_use();
@@ -136,6 +145,7 @@ void plan_invocation_guard(Run& run, const Batch& batch, const WorkerGuards& wor
   };
   run.plan.command.on_klock_gone = [guard, &run, &workers](bool, Instant) {
     if (*guard) (*guard)->release_items();
+    if (*guard) (*guard)->keep_witness_of_marks();
     guard->reset();
     release_in_guard(run, workers.table().has_begun);
   };

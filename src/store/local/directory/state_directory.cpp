@@ -16,15 +16,6 @@
 namespace klock {
 namespace {
 
-// "" if neither XDG_STATE_HOME nor HOME is an absolute path.
-std::string usual_state_directory() {
-  if (geteuid() == 0) return "/var/lib/klock";
-  if (const std::string state = variable_text("XDG_STATE_HOME"); state.starts_with('/'))
-    return state + "/klock";
-  const std::string home = variable_text("HOME");
-  return home.starts_with('/') ? home + "/.local/state/klock" : "";
-}
-
 // A failing disk or server does not make a directory absent.
 bool is_absent(const std::string& path) {
   struct stat info {};
@@ -48,8 +39,16 @@ StateDirectory StateDirectory::of_one_user(std::string path, std::optional<time_
   return state;
 }
 
+std::string usual_state_directory(uid_t uid) {
+  if (uid == 0) return "/var/lib/klock";
+  if (const std::string state = variable_text("XDG_STATE_HOME"); state.starts_with('/'))
+    return state + "/klock";
+  const std::string home = variable_text("HOME");
+  return home.starts_with('/') ? home + "/.local/state/klock" : "";
+}
+
 StateDirectory default_state_directory() {
-  const std::string usual = usual_state_directory();
+  const std::string usual = usual_state_directory(geteuid());
   if (is_temporary_directory(usual)) return StateDirectory::of_one_user(usual);
   // A directory that has been announced keeps its marks even while it is absent.
   if (const auto date = date_of_announcement(usual); date || !is_absent(usual))
@@ -86,7 +85,7 @@ Status check_state_directory(const std::string& path) {
 
 Unexpected<Error> no_state_directory() {
   KLOCK_CHECK(check_own_account());
-  const std::string usual = usual_state_directory();
+  const std::string usual = usual_state_directory(geteuid());
   return failure(ErrorKind::refused,
                  "this user has no state directory: " +
                      (usual.empty() ? "HOME is not set" : usual + " cannot be created") + ", and " +

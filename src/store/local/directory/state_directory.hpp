@@ -4,6 +4,8 @@
 
 #include "util/result.hpp"
 
+#include <sys/types.h>
+
 #include <ctime>
 #include <optional>
 #include <string>
@@ -24,6 +26,9 @@ struct StateDirectory {
 // The state directory of the default store, by the rules under "State directories" in klock-stores(7). It
 // need not exist yet. Creates nothing.
 StateDirectory default_state_directory();
+// Its first choice for this process, whose user is `uid`; "" if neither XDG_STATE_HOME nor HOME is an
+// absolute path. Touches no file.
+std::string usual_state_directory(uid_t uid);
 
 // Whether `path` is below /tmp, /var/tmp or $TMPDIR. Such a directory is never announced.
 bool is_temporary_directory(const std::string& path);

@@ -28,7 +28,10 @@ constexpr int k_sticky_places = 64;
 }  // namespace
 
 MarkDirectory::MarkDirectory(const StateDirectory& directory)
-    : state_directory_(directory.path), path_(directory.path), is_lock_directory_(directory.is_chosen) {
+    : state_directory_(directory.path),
+      path_(directory.path),
+      is_lock_directory_(directory.is_chosen),
+      is_announced_(directory.announced.has_value()) {
   if (!is_lock_directory_ && !path_.empty()) path_ += "/once";
 }
 
@@ -58,6 +61,26 @@ Result<std::vector<std::string>> MarkDirectory::places(const std::string& lock_k
 bool MarkDirectory::is_mark(std::string_view name) {
   return name.starts_with(k_temporary_mark_prefix) ||
          (name.ends_with(k_mark_suffix) && name.find_first_of("%~") != std::string_view::npos);
+}
+
+std::optional<std::pair<std::string, std::string>> MarkDirectory::keys_in_name(std::string_view name) {
+  const auto both = lock_file_key(std::string(name.substr(0, name.size() - k_mark_suffix.size())) + ".lock");
+  const std::size_t end = both ? both->find('\n') : std::string::npos;
+  if (end == std::string::npos) return std::nullopt;
+  return std::pair(both->substr(0, end), both->substr(end + 1, both->find('\n', end + 1) - end - 1));
+}
+
+bool MarkDirectory::may_be_mark_of(std::string_view name, const std::string& start) {
+  if (!name.ends_with(k_mark_suffix) || !is_mark(name)) return false;
+  const std::string encoded = lock_file_name(start);
+  return name.starts_with(
+      std::string_view(encoded).substr(0, std::min(encoded.find('~'), encoded.rfind('.'))));
+}
+
+Status MarkDirectory::check_absence() const {
+  if (!is_announced_ || access(state_directory_.c_str(), F_OK) == 0) return {};
+  return failure(ErrorKind::refused, "the state directory " + state_directory_ + " is gone",
+                 "mount or create it");
 }
 
 std::string MarkDirectory::temporary_path() const {

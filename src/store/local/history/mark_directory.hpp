@@ -30,10 +30,18 @@ class MarkDirectory {
   std::string place(const std::string& lock_key, const std::string& once_key, int number) const;
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
 
+  // The lock's key and the mark's key that the name of a file gives. nullopt: the name is cut, or not a
+  // mark's.
+  static std::optional<std::pair<std::string, std::string>> keys_in_name(std::string_view name);
+  // Whether a file of this name has a mark, of a lock whose key may begin with `start`.
+  static bool may_be_mark_of(std::string_view name, const std::string& start);
+
   std::string temporary_path() const;  // a template for mkostemp(3)
   // Whether a file of this name may be a mark, or the temporary file of one.
   static bool is_mark(std::string_view name);
 
+  // For a reader that has found no directory. Errors: refused, if it has been in use, and so is only away.
+  Status check_absence() const;
   // Creates the directory, unless it is a chosen lock directory.
   Status prepare() const;
   // Likewise, and writes a temporary file there.
@@ -50,6 +58,7 @@ class MarkDirectory {
   std::string state_directory_;
   std::string path_;
   bool is_lock_directory_;
+  bool is_announced_;
 };
 
 }  // namespace klock

@@ -41,12 +41,19 @@ class Marks {
   // See MarkStore::extend_marks(). Leaves another user's mark as it is. Errors: as for find().
   Status extend(const std::vector<MarkName>& marks, Duration keep) const;
 
+  // See MarkStore::scan_marks() and merge_marks(). Errors: as for find().
+  Status scan(const MarkScan& scan) const;
+  Result<std::size_t> merge(const std::vector<MarkOfLock>& marks) const;
+
   // Removes the mark. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
  private:
   Result<std::optional<Mark>> find_at(const std::string& path, const std::string& once_key) const;
   Status extend_at(const std::string& path, Duration keep) const;
+  Status write(const std::string& lock_key, const Once& once, const std::string& text, bool is_item,
+               bool is_new = false) const;
+  Result<std::optional<MarkOfLock>> scan_file(const std::string& name, const MarkScan& scan) const;
   void collect_garbage(bool is_item) const;
 
   MarkDirectory directory_;

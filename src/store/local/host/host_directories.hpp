@@ -4,6 +4,7 @@
 #pragma once
 
 #include "jobs/host_store.hpp"
+#include "store/local/history/memos.hpp"
 #include "store/local/host/visit.hpp"
 
 #include <atomic>
@@ -26,6 +27,9 @@ class HostDirectories final : public HostStore {
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
   std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;
   std::vector<MissingDirectory> take_missing() override;
+  std::optional<Memo> memo(const LockName& lock) const override { return read_memo(state_, lock.key); }
+  void set_memo(const LockName& lock, const Memo& memo) const override { write_memo(state_, lock.key, memo); }
+  void remove_memo(const LockName& lock) const override { erase_memo(state_, lock.key); }
 
   // Call it before writing to the state directory. Creates and announces that directory, and lets root
   // maintain the accounts. Best effort.

@@ -102,6 +102,10 @@ class UserDirectoriesStore final : public LockStore, MarkStore, JobStore, Report
   Status extend_marks(const std::vector<MarkName>&, Duration, Instant, Interrupt) override {
     return not_offered();
   }
+  Status scan_marks(const MarkScan&) override { return not_offered(); }
+  Result<std::size_t> merge_marks(const std::vector<MarkOfLock>&, Instant, Interrupt) override {
+    return not_offered();
+  }
   Status clear_marks(const std::vector<MarkName>&, Instant) override { return not_offered(); }
   Status pause(const LockName&, const ProcessInfo&, Duration, Instant) override { return not_offered(); }
   Result<bool> resume(const LockName&, Instant) override { return not_offered(); }

@@ -3,6 +3,7 @@
 
 #include "jobs/job_record.hpp"
 #include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/records.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
@@ -70,7 +71,7 @@ class ChangesStatement {
     for (const rules::Entry& entry : change.put)
       entries_.add(lock, entry.id, read.version, entry.expires, change.new_fence, rules::entry_text(entry));
     if (const auto& mark = change.mark)
-      marks_.add(lock, stored_key(mark->key), mark->expires, rules::mark_text(*mark));
+      marks_.add(lock, stored_key(mark->key), mark->expires, mark_data(key, *mark));
     for (const Event& event : change.events)
       if (event.scope != Event::Scope::statistics) {
         events_.push_back(event);

@@ -4,7 +4,6 @@
 #include "jobs/job_record.hpp"
 #include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/schema.hpp"
-#include "store/rules/record_text.hpp"
 
 #include <algorithm>
 
@@ -77,7 +76,7 @@ Status write_pause(Database& database, const std::string& lock_key, const Proces
                    Limits limits) {
   KLOCK_TRY(now, read_time(database, limits));
   const rules::StoredMark pause{k_pause_key, who, now, now + std::chrono::ceil<Time>(time)};
-  return put_mark_row(database, {{{}, lock_key}, k_pause_key}, pause.expires, rules::mark_text(pause),
+  return put_mark_row(database, {{{}, lock_key}, k_pause_key}, pause.expires, mark_data(lock_key, pause),
                       Commit::durable, limits);
 }
 

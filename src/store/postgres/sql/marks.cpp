@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/sql/marks.hpp"
 
+#include "jobs/job_line.hpp"
 #include "lease/stored_json.hpp"
 #include "store/postgres/sql/schema.hpp"
+#include "store/rules/record_text.hpp"
 #include "util/text/percent.hpp"
 
 #include <algorithm>
+#include <array>
 
 namespace klock::postgres {
 namespace {
@@ -47,7 +50,103 @@ std::string change_of_marks(Values& values, const std::string& change, const std
          " WHERE " + is_among("key", "asked");
 }
 
+// The key that `stored` stands for; `member` of `data` has it if it is cut. nullopt: it cannot be told.
+std::optional<std::string> whole_key(const std::string& stored, const std::string& data, const char* member) {
+  if (!is_cut_key(stored)) return percent_decode(stored);
+  std::string key = job_text(StoredJson(data).text(member, SIZE_MAX));
+  return stored_key(key) == stored ? std::optional(std::move(key)) : std::nullopt;
+}
+
+// `row` has the columns of klock.marks.
+std::optional<MarkOfLock> wanted_mark(const Row& row, Time now, const MarkScan& scan) {
+  const Time expires(number_at(row, 2));
+  const std::string& data = row.at(3);
+  if (expires <= now || data.empty()) return std::nullopt;
+  const auto lock = row.at(0) == stored_key(scan.start) ? scan.start : whole_key(row.at(0), data, "lock");
+  const auto key = whole_key(row.at(1), data, "key");
+  if (!lock || !key) scan.on_cut_name(row.at(0) + ' ' + row.at(1));
+  if (!lock || !key || !lock->starts_with(scan.start) || !scan.is_wanted(*lock, *key)) return std::nullopt;
+  rules::StoredMark stored = rules::parse_mark(data);
+  const auto ms = [](Time time) { return std::chrono::floor<Milliseconds>(time).count(); };
+  return MarkOfLock{*lock,
+                    {*key,
+                     std::move(stored.who),
+                     ms(stored.since),
+                     {},
+                     ms(expires),
+                     stored.is_fixed,
+                     std::move(stored.note)}};
+}
+
 }  // namespace
+
+std::string mark_data(const std::string& lock_key, const rules::StoredMark& mark) {
+  std::string data = rules::mark_text(mark);
+  if (!is_cut_key(stored_key(lock_key)) && !is_cut_key(stored_key(mark.key))) return data;
+  JsonWriter keys;
+  keys.add("lock", job_field(lock_key));
+  keys.add("key", job_field(mark.key));
+  data.back() = ',';
+  return data + keys.text().substr(1);
+}
+
+// Each part is a query of its own, so that a slow reader keeps no snapshot. The rows of jobs and of reports,
+// which are large, come without their data. "%%" begins the digest in a key that is cut.
+Status scan_mark_rows(Database& database, const MarkScan& scan) {
+  std::string start = stored_key(scan.start);
+  if (is_cut_key(start)) start.resize(start.rfind("%%"));
+  for (Row last{start, ""};;) {
+    const Statement query{
+        "SELECT lock, key, expires_us, CASE WHEN left(lock, 6) <> '%jobs:' AND left(key, 12) <> "
+        "'%20report%20' "
+        "THEN data END FROM klock.marks WHERE (lock, key) > ($1::text, $2::text) AND lock < $3::text || "
+        "chr(127) "
+        "ORDER BY lock, key LIMIT " +
+            std::to_string(k_marks_per_part),
+        {last.at(0), last.at(1), start}};
+    KLOCK_TRY(found, database.read(query, {BootClock::now() + scan.timeout}, Answer::large));
+    std::vector<MarkOfLock> marks;
+    for (const Row& row : found.rows)
+      if (auto mark = wanted_mark(row, found.now, scan)) marks.push_back(*std::move(mark));
+    KLOCK_CHECK(scan.on_marks(marks));
+    if (found.rows.size() < k_marks_per_part) return {};
+    last = std::move(found.rows.back());
+  }
+}
+
+// The order keeps two merges from deadlocking. The count sees the table as it was before the statement.
+Result<std::size_t> merge_mark_rows(Database& database, const std::vector<MarkOfLock>& marks, Limits limits) {
+  if (marks.empty()) return 0U;
+  std::array<std::vector<std::string>, 5> columns;
+  for (const auto& [lock_key, mark, replaces] : marks) {
+    columns[0].push_back(stored_key(lock_key));
+    columns[1].push_back(stored_key(mark.key));
+    columns[2].push_back(std::to_string(Time(Milliseconds(mark.until_wall_ms)).count()));
+    columns[3].push_back(mark_data(
+        lock_key, {mark.key, mark.who, Milliseconds(mark.since_wall_ms), {}, mark.is_fixed, mark.note}));
+    columns[4].emplace_back(replaces ? "t" : "f");
+  }
+  KLOCK_TRY(now, read_time(database, limits));
+  Values values;
+  std::vector<std::string> arrays;
+  for (const auto& column : columns) arrays.push_back(values.array(column));
+  const std::string present = values(now);
+  const std::string is_replaced =
+      "(marks.expires_us <= " + present +
+      " OR (marks.lock, marks.key) IN (SELECT lock, key FROM asked WHERE replaces = 't'))";
+  std::string sql = "WITH asked AS (SELECT DISTINCT ON (lock, key) * FROM unnest(" + join(arrays, ", ") +
+                    ") AS given (lock, key, until, data, replaces) ORDER BY lock, key), ";
+  sql +=
+      "merged AS (INSERT INTO klock.marks SELECT lock, key, until::bigint, data FROM asked ON CONFLICT "
+      "(lock, key) ";
+  sql += "DO UPDATE SET expires_us = greatest(marks.expires_us, excluded.expires_us), ";
+  sql += "data = CASE WHEN " + is_replaced + " THEN excluded.data ELSE marks.data END ";
+  sql += "WHERE " + is_replaced + " OR marks.expires_us + " + values(Time(k_same_expiry)) +
+         " < excluded.expires_us) ";
+  sql += "SELECT count(*) FROM asked WHERE coalesce(" + of_asked_mark("expires_us") + ", 0) <= " + present;
+  KLOCK_TRY(added, database.write(values.in(k_by_index + sql), Commit::durable, limits));
+  return static_cast<std::size_t>(number_at(added.at(0), 0));
+}
 
 // OFFSET keeps the server from looking each mark up twice.
 Result<BriefMarks> find_marks(Database& database, const std::vector<MarkName>& marks, Limits limits) {

@@ -9,6 +9,12 @@
 
 namespace klock::postgres {
 
+// The column `data` of a mark. It has the keys that stored_key() cuts, for a scan.
+std::string mark_data(const std::string& lock_key, const rules::StoredMark& mark);
+
+Status scan_mark_rows(Database& database, const MarkScan& scan);
+Result<std::size_t> merge_mark_rows(Database& database, const std::vector<MarkOfLock>& marks, Limits limits);
+
 Result<BriefMarks> find_marks(Database& database, const std::vector<MarkName>& marks, Limits limits);
 
 Status extend_mark_rows(Database& database, const std::vector<MarkName>& marks, Duration keep, Limits limits);

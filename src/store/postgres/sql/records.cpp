@@ -4,6 +4,7 @@
 #include "jobs/job_record.hpp"
 #include "store/postgres/sql/history.hpp"
 #include "store/postgres/sql/jobs.hpp"
+#include "store/postgres/sql/marks.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
 #include "util/random.hpp"
@@ -103,7 +104,7 @@ std::string job_lines(const Change& change) {
 class ChangeStatement {
  public:
   ChangeStatement(const std::string& prefix, const std::string& key, const Record& read, const Change& change)
-      : prefix_(prefix), read_(read), change_(change), lock_(values_(stored_key(key))) {}
+      : prefix_(prefix), key_(key), read_(read), change_(change), lock_(values_(stored_key(key))) {}
 
   // With `has_all_parts`, the SQL is the same for all usual changes, so that one prepared plan serves them.
   // Otherwise the parts that have nothing to do are left out, as planning them takes time.
@@ -204,10 +205,11 @@ class ChangeStatement {
 
   std::string put_mark(const rules::StoredMark& mark) {
     return "INSERT INTO klock.marks SELECT " + lock_ + ", " + values_(stored_key(mark.key)) + ", " +
-           values_(mark.expires) + ", " + values_(rules::mark_text(mark)) + " FROM won" + k_replace_mark;
+           values_(mark.expires) + ", " + values_(mark_data(key_, mark)) + " FROM won" + k_replace_mark;
   }
 
   const std::string& prefix_;
+  const std::string& key_;
   const Record& read_;
   const Change& change_;
   Values values_;

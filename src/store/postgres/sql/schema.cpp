@@ -62,4 +62,8 @@ std::string stored_key(std::string_view key) {
   return stored.substr(0, k_longest_stored_key) + "%%" + sha256_hex(key);
 }
 
+bool is_cut_key(std::string_view stored) {
+  return stored.size() > k_longest_stored_key;
+}
+
 }  // namespace klock::postgres

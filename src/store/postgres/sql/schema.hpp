@@ -46,5 +46,7 @@ std::string administrators_script(std::string_view role);
 // The stored form of a key or a prefix: printable ASCII without spaces, short enough for an index. Different
 // texts have different forms, and an ordinary name is its own.
 std::string stored_key(std::string_view key);
+// Whether that form lacks the end of its text. Otherwise percent_decode() is its inverse.
+bool is_cut_key(std::string_view stored);
 
 }  // namespace klock::postgres

@@ -143,6 +143,7 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
   drop();
   KLOCK_TRY(connection, route_->open(deadline, interrupt));
   connection_ = std::move(connection);
+  ++connections_;
   if (role_check_) connection_->check_role(*role_check_, with_probe ? probe_key_ : std::string_view());
   return {};
 }

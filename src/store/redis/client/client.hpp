@@ -135,6 +135,7 @@ class Client {
   Instant sent_at() const { return sent_at_; }
   // Whether the last request was sent more than once, so that an earlier copy may have had its effect too.
   bool sent_again() const { return sent_again_; }
+  std::size_t connections() const { return connections_; }  // how many it has opened or taken
   bool connected() const { return connection_ != nullptr && !connection_->owes_reply(); }
   bool subscribed() const { return connected() && connection_->subscribed(); }
   bool can_listen() const { return can_listen_; }
@@ -206,6 +207,7 @@ class Client {
   bool was_pipelined_ = false;
   Instant sent_at_{};
   bool sent_again_ = false;
+  std::size_t connections_ = 0;
   bool has_one_try_ = false;
 
   // What we have learnt of the server.

@@ -52,6 +52,18 @@ std::string once_key(std::string_view lock_key, std::string_view once) {
   return base + "once:" + std::string(once);
 }
 
+std::optional<std::pair<std::string, std::string>> parse_once_key(std::string_view key) {
+  constexpr std::string_view k_after_braces = "}:once:", k_after_tag = ":klock:once:";
+  const std::size_t close = key.find('}');
+  if (close == key.npos) return std::nullopt;
+  if (key.starts_with('{') && key.substr(close).starts_with(k_after_braces))
+    return std::pair(std::string(key.substr(1, close - 1)),
+                     std::string(key.substr(close + k_after_braces.size())));
+  const std::size_t end = key.find(k_after_tag, close);
+  if (end == key.npos) return std::nullopt;
+  return std::pair(std::string(key.substr(0, end)), std::string(key.substr(end + k_after_tag.size())));
+}
+
 std::string index_key(std::string_view prefix) {
   return base_of(prefix) + "index";
 }

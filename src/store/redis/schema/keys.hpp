@@ -2,6 +2,7 @@
 // The names of the Redis keys and channels that klock uses, for one lock and for a whole prefix.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,6 +14,8 @@ std::string_view slot_part(std::string_view key);
 
 // The key of a mark of the lock `lock_key`.
 std::string once_key(std::string_view lock_key, std::string_view once);
+// The inverse: the lock's key and `once`. nullopt: `key` is not that of a mark.
+std::optional<std::pair<std::string, std::string>> parse_once_key(std::string_view key);
 
 // The keys of one lock, in the order in which the scripts expect them (see scripts/keys.lua). Except for
 // those that all locks share (see common()), they lie in the Cluster slot of the lock's key, and are named

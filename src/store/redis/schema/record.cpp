@@ -135,11 +135,12 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string mark_json(const ProcessInfo& who, bool is_fixed, const MarkNote& note, std::int64_t until_ms) {
+std::string mark_json(const ProcessInfo& who, bool is_fixed, const MarkNote& note, std::int64_t until_ms,
+                      std::int64_t since_ms) {
   JsonWriter json;
   json.add_person(who);
   json.add("message", first_bytes(who.message, k_max_text));
-  json.add("since_ms", wall_ms());
+  json.add("since_ms", since_ms);
   if (until_ms != 0) json.add("until_ms", until_ms);
   if (is_fixed) json.add_flag("fixed", true);
   json.add_note(note);

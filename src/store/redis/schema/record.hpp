@@ -41,7 +41,7 @@ struct ModeText {
 ModeText parse_mode(std::string_view text);
 
 std::string mark_json(const ProcessInfo& who, bool is_fixed, const MarkNote& note = {},
-                      std::int64_t until_ms = 0);
+                      std::int64_t until_ms = 0, std::int64_t since_ms = wall_ms());
 Mark parse_mark(std::string_view key, std::string_view json, std::int64_t pttl);
 std::optional<Pause> parse_pause(const Reply& value);  // from the answer to GET
 

@@ -130,6 +130,10 @@ class Store final : public LockStore, MarkStore {
   Result<std::optional<Mark>> mark(const LockName&, const std::string&, Instant) override {
     return unexpected();
   }
+  Status scan_marks(const MarkScan&) override { return unexpected(); }
+  Result<std::size_t> merge_marks(const std::vector<MarkOfLock>&, Instant, Interrupt) override {
+    return unexpected();
+  }
   Status extend_marks(const std::vector<MarkName>&, Duration, Instant, Interrupt) override {
     return unexpected();
   }

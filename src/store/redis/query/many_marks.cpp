@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/query/many_marks.hpp"
+
+#include "store/redis/client/cluster.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "store/redis/schema/record.hpp"
+
+namespace klock::redis {
+namespace {
+
+constexpr std::uint16_t k_cluster_slots = 16'384;
+
+Io<void> pass_marks(LockReader& reader, const std::vector<MarkName>& names, const MarkScan& scan) {
+  if (names.empty()) return {};
+  KLOCK_TRY(texts, reader.send_for_marks("GET", names, BootClock::now() + scan.timeout, {}));
+  const std::int64_t now_ms = wall_ms();
+  KLOCK_TRY(left, reader.send_for_marks("PTTL", names, BootClock::now() + scan.timeout, {}));
+  std::vector<MarkOfLock> marks;
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (texts[i].type == Reply::Type::nil || left[i].integer < -1) continue;
+    Mark mark = parse_mark(names[i].key, texts[i].text, left[i].integer);
+    if (mark.until_wall_ms == 0)
+      mark.until_wall_ms = now_ms + mark.expires_in.value_or(k_life_of_endless_mark).count();
+    marks.push_back({names[i].lock.key, std::move(mark)});
+  }
+  if (Status passed = scan.on_marks(marks); !passed)
+    return Unexpected(Fault{Cause::final, std::move(passed).error()});
+  return {};
+}
+
+Io<void> scan_server(const Topology& server, const RoleCheck& check, LockReader& reader,
+                     const MarkScan& scan) {
+  // One pattern covers both forms of a mark's key.
+  const std::string pattern = '*' + literal_pattern(scan.start) + "*:once:*";
+  const std::string count = std::to_string(k_marks_per_part);
+  Client client(server, scan.start, {}, check);
+  std::size_t connections = 0;
+  for (std::string cursor = "0";;) {
+    auto found = client.command({"SCAN", cursor, "MATCH", pattern, "COUNT", count},
+                                BootClock::now() + scan.timeout, {});
+    if (!found && found.error().cause == Cause::no_permission)
+      found.error().error.hint = "give this user the permission +scan";
+    KLOCK_CHECK(found);
+    // A cursor means nothing to a server that has restarted or taken over.
+    if (cursor != "0" && client.connections() != connections)
+      return fault(Cause::final, ErrorKind::unreachable, "the connection broke while klock listed the keys",
+                   "try again");
+    connections = client.connections();
+    std::vector<MarkName> names;
+    for (const Reply& key : found->at(1).items)
+      if (auto name = parse_once_key(key.text);
+          name && name->first.starts_with(scan.start) && scan.is_wanted(name->first, name->second))
+        names.push_back({{{}, std::move(name->first)}, std::move(name->second)});
+    KLOCK_CHECK(pass_marks(reader, names, scan));
+    cursor = found->text_at(0);
+    if (cursor == "0") return {};
+  }
+}
+
+bool have_same_masters(const SlotMap& one, const SlotMap& other) {
+  for (std::uint16_t slot = 0; slot < k_cluster_slots; ++slot) {
+    const RedisUrl* const first = one.master_of(slot);
+    const RedisUrl* const second = other.master_of(slot);
+    if (first == nullptr || second == nullptr || describe_endpoint(*first) != describe_endpoint(*second))
+      return false;
+  }
+  return true;
+}
+
+struct MarkWrite {
+  const MarkOfLock* of;
+  std::int64_t life_ms;
+};
+
+// Gives the arguments of a SET with `condition`.
+auto set_if(const char* condition) {
+  return [=](const MarkWrite& write) {
+    const Mark& mark = write.of->mark;
+    return std::vector<std::string>{mark_json(mark.who, mark.is_fixed, mark.note, 0, mark.since_wall_ms),
+                                    "PX", std::to_string(write.life_ms), condition};
+  };
+}
+
+}  // namespace
+
+Io<void> scan_mark_keys(const Topology& topology, LockReader& reader, const MarkScan& scan) {
+  const auto* const cluster = std::get_if<ClusterUrl>(&topology);
+  if (cluster == nullptr) return scan_server(topology, {}, reader, scan);
+  KLOCK_TRY(before, ask_slots(cluster->nodes, nullptr, BootClock::now() + scan.timeout, {}));
+  for (const RedisUrl& master : before.masters()) KLOCK_CHECK(scan_server(master, {{}, true}, reader, scan));
+  KLOCK_TRY(after, ask_slots(cluster->nodes, nullptr, BootClock::now() + scan.timeout, {}));
+  if (have_same_masters(before, after)) return {};
+  return fault(Cause::final, ErrorKind::not_ready,
+               "a slot has no master, or has got another while klock listed the keys", "try again later");
+}
+
+Io<std::size_t> merge_mark_keys(LockReader& reader, const std::vector<MarkOfLock>& marks, Instant deadline,
+                                Interrupt interrupt) {
+  const auto send = [&](std::string_view command, const std::vector<MarkWrite>& writes, const auto& words) {
+    std::vector<MarkName> names;
+    for (const MarkWrite& write : writes) names.push_back({{{}, write.of->lock_key}, write.of->mark.key});
+    return reader.send_for_marks(command, names, deadline, interrupt,
+                                 [&](std::size_t i) { return words(writes[i]); });
+  };
+  std::vector<MarkWrite> all, present, replaced, extended;
+  for (const MarkOfLock& one : marks)
+    all.push_back({&one, std::max<std::int64_t>(one.mark.until_wall_ms - wall_ms(), 1)});
+  KLOCK_TRY(set, send("SET", all, set_if("NX")));
+  for (std::size_t i = 0; i < all.size(); ++i)
+    if (set[i].type == Reply::Type::nil) present.push_back(all[i]);
+  KLOCK_TRY(left, send("PTTL", present, [](const MarkWrite&) { return std::vector<std::string>(); }));
+  for (std::size_t i = 0; i < present.size(); ++i)
+    if (const auto [of, life_ms] = present[i]; of->replaces)
+      replaced.push_back({of, std::max<std::int64_t>(life_ms, left[i].integer)});
+    else if (left[i].integer >= 0 && left[i].integer + k_same_expiry.count() < life_ms)
+      extended.push_back(present[i]);
+  KLOCK_CHECK(send("SET", replaced, set_if("XX")));
+  KLOCK_CHECK(send("PEXPIRE", extended, [](const MarkWrite& write) {
+    return std::vector<std::string>{std::to_string(write.life_ms)};
+  }));
+  return all.size() - present.size();
+}
+
+}  // namespace klock::redis

@@ -14,6 +14,15 @@ namespace {
 
 constexpr std::size_t k_dump_bytes_per_write = std::size_t{64} << 10;
 
+// The ids of the runs that have died without an end.
+std::set<std::string> dead_runs(const std::vector<JobStatus>& jobs) {
+  std::set<std::string> ids;
+  for (const JobStatus& job : jobs)
+    for (const JobRun& run : job.runs)
+      if (!run.held) ids.insert(run.id);
+  return ids;
+}
+
 // A restore may end at any line. So a job comes after its pause, and a witness after all marks: neither may
 // end a refusal of app/moves/move_check.hpp too early.
 class Dump {
@@ -24,8 +33,11 @@ class Dump {
   Result<int> print() {
     KLOCK_CHECK(add_holds());
     if (marks_ != nullptr) KLOCK_CHECK(add_marks(false));
-    KLOCK_CHECK(add_unscanned_pauses());
-    KLOCK_CHECK(add_jobs());
+    // The records come first, so that a run that is open there and not dead in `jobs` has had its hold.
+    KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
+    KLOCK_TRY(jobs, read_jobs(context_, [this](const std::string& name) { return is_wanted_name(name); }));
+    KLOCK_CHECK(add_unscanned_pauses(jobs));
+    KLOCK_CHECK(add_jobs(tidied(std::move(stored)), dead_runs(jobs)));
     if (has_witnesses_) KLOCK_CHECK(add_marks(true));
     KLOCK_CHECK(write_stdout(text_ + last_line_of_dump(entries_)));
     return status_;
@@ -96,8 +108,7 @@ class Dump {
   }
 
   // A scan misses the pauses outside the prefix, and some stores have no marks to scan.
-  Status add_unscanned_pauses() {
-    KLOCK_TRY(jobs, read_jobs(context_, is_wanted_job_));
+  Status add_unscanned_pauses(const std::vector<JobStatus>& jobs) {
     for (const JobStatus& job : jobs) {
       const bool is_scanned = marks_ != nullptr && is_wanted_key(job.lock.key);
       if (!job.pause || is_scanned || (only_ && job.lock.key != only_->key)) continue;
@@ -109,17 +120,6 @@ class Dump {
       KLOCK_CHECK(add(DumpedMark{MarkKind::pause, job.lock, *std::move(pause)}));
     }
     return {};
-  }
-
-  // The ids of the runs that have died without an end. All other open runs still had their holds, or have
-  // just ended.
-  Result<std::set<std::string>> dead_runs() const {
-    KLOCK_TRY(jobs, read_jobs(context_, is_wanted_job_));
-    std::set<std::string> ids;
-    for (const JobStatus& job : jobs)
-      for (const JobRun& run : job.runs)
-        if (!run.held) ids.insert(run.id);
-    return ids;
   }
 
   Status add_reports(DumpedJob& job) const {
@@ -138,10 +138,8 @@ class Dump {
     return {};
   }
 
-  Status add_jobs() {
-    KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
-    KLOCK_TRY(dead, dead_runs());
-    for (const auto& [name, text] : tidied(std::move(stored)).records) {
+  Status add_jobs(const StoredJobs& stored, const std::set<std::string>& dead) {
+    for (const auto& [name, text] : stored.records) {
       if (!is_stored_word(name) || !is_wanted_name(name)) continue;
       std::set<std::string> running;
       for (const JobRun& run : parse_job(text).open)
@@ -162,7 +160,6 @@ class Dump {
   const std::string& prefix_ = context_.settings.prefix.value;
   const bool with_output_ = context_.settings.record_output.value;
   const JobFilter matches_ = jobs_matcher(request_.patterns);
-  const JobFilter is_wanted_job_ = [this](const std::string& name) { return is_wanted_name(name); };
   const std::int64_t begun_ms_ = wall_ms();
   std::string text_ = first_line_of_dump();  // not yet written
   std::size_t entries_ = 0;

@@ -42,6 +42,8 @@ struct MarkOfLock {
   std::string lock_key;
   Mark mark;
   bool replaces = false;  // see MarkStore::merge_marks()
+
+  MarkName name() const { return {{{}, lock_key}, mark.key}; }
 };
 
 inline constexpr std::size_t k_marks_per_part = 2000;  // of a scan or a merge, roughly

@@ -72,7 +72,7 @@ Status add_unmoved_jobs(const Context& context, const std::vector<MarkOfLock>& m
   for (const MarkOfLock& one : marks) {
     const std::string job = job_of_mark(one.lock_key.substr(prefix.size()), batches);
     if (jobs.contains(job) || jobs.size() > k_most_named_jobs) continue;
-    names.push_back({{{}, one.lock_key}, one.mark.key});
+    names.push_back(one.name());
     names.push_back({{job, prefix + job}, key_of_waiver(one.mark.key)});
   }
   if (names.empty()) return {};

@@ -21,7 +21,7 @@ Milliseconds time_until(std::int64_t wall_time_ms) {
 
 std::vector<MarkName> names_of_marks(const std::vector<MarkOfLock>& marks) {
   std::vector<MarkName> names;
-  for (const MarkOfLock& one : marks) names.push_back({{{}, one.lock_key}, one.mark.key});
+  for (const MarkOfLock& one : marks) names.push_back(one.name());
   return names;
 }
 

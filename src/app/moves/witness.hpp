@@ -4,8 +4,7 @@
 //
 //   witness  on a server, with a random id. It outlasts the marks, and no clear removes it
 //   memo     in the user's state directory (jobs/host_store.hpp), with the server and its witness. It ends
-//   with
-//            the marks, and so before the witness
+//            with the marks, and so before the witness
 //   waiver   on a server: somebody has cleared marks there, and so wants pending work to be done
 //
 // move_check.hpp acts on them.

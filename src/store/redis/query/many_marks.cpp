@@ -98,7 +98,7 @@ Io<std::size_t> merge_mark_keys(LockReader& reader, const std::vector<MarkOfLock
                                 Interrupt interrupt) {
   const auto send = [&](std::string_view command, const std::vector<MarkWrite>& writes, const auto& words) {
     std::vector<MarkName> names;
-    for (const MarkWrite& write : writes) names.push_back({{{}, write.of->lock_key}, write.of->mark.key});
+    for (const MarkWrite& write : writes) names.push_back(write.of->name());
     return reader.send_for_marks(command, names, deadline, interrupt,
                                  [&](std::size_t i) { return words(writes[i]); });
   };

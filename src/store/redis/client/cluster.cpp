@@ -10,7 +10,6 @@
 namespace klock::redis {
 namespace {
 
-constexpr std::uint16_t k_slots = 16384;
 constexpr std::size_t k_most_known = 100;
 
 bool is_among(const std::vector<RedisUrl>& servers, const RedisUrl& server) {

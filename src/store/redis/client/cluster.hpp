@@ -15,7 +15,9 @@
 
 namespace klock::redis {
 
-// Which of the 16384 slots a key lies in: CRC16 of its hash tag, see "Redis Cluster specification".
+inline constexpr std::uint16_t k_slots = 16384;
+
+// Which slot a key lies in: CRC16 of its hash tag, see "Redis Cluster specification".
 std::uint16_t slot_of(std::string_view key);
 
 // Which server has which slots, according to one server's answer to CLUSTER SLOTS.

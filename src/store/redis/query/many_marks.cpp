@@ -8,8 +8,6 @@
 namespace klock::redis {
 namespace {
 
-constexpr std::uint16_t k_cluster_slots = 16'384;
-
 Io<void> pass_marks(LockReader& reader, const std::vector<MarkName>& names, const MarkScan& scan) {
   if (names.empty()) return {};
   KLOCK_TRY(texts, reader.send_for_marks("GET", names, BootClock::now() + scan.timeout, {}));
@@ -58,7 +56,7 @@ Io<void> scan_server(const Topology& server, const RoleCheck& check, LockReader&
 }
 
 bool have_same_masters(const SlotMap& one, const SlotMap& other) {
-  for (std::uint16_t slot = 0; slot < k_cluster_slots; ++slot) {
+  for (std::uint16_t slot = 0; slot < k_slots; ++slot) {
     const RedisUrl* const first = one.master_of(slot);
     const RedisUrl* const second = other.master_of(slot);
     if (first == nullptr || second == nullptr || describe_endpoint(*first) != describe_endpoint(*second))

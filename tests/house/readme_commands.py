@@ -97,7 +97,9 @@ def terminal(reader, text):
     for line, shown in examples:
         if " each " in line:
             reader.start(line)
-            wait_until(lambda: " done, " in reader.run("klock status import")[0], timeout=30, what="the batch has a report", pause=0.1)
+            # The marks wait for a flush of the disks, so the first report may lack them.
+            wait_until(lambda: re.search("2 of 5 done.*has done 2 items", reader.run("klock status import")[0], re.S),
+                       timeout=90, what="the batch reports its marks", pause=0.1)
         elif line.endswith("&"):
             reader.start("exec " + line[:-1])
             wait_until(lambda: reader.runs_of("import"), timeout=30, what="the job runs")

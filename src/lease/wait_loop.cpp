@@ -62,7 +62,7 @@ class Wait {
     return !policy_.wait && policy_.await_release && policy_.await_release(*busy_);
   }
   bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
-  bool waits_out_errors() const { return busy_ || (policy_.waits_for_store && policy_.wait); }
+  bool waits_out_errors() const { return busy_ || policy_.waits_for_store; }
 
   bool insists_after(ErrorKind kind) const {
     return policy_.insists && (kind == ErrorKind::evicting || kind == ErrorKind::not_ready ||
@@ -151,7 +151,7 @@ class Wait {
       const Instant deadline = policy_.request_deadline(request_time_);
       auto is_free = policy_.is_free(deadline, interrupt_);
       if (is_free.value_or(false))
-        sleep_until(std::min(policy_.limit, BootClock::now() + policy_.reclaim_time), interrupt_);
+        sleep_until(std::min(policy_.outage_limit(), BootClock::now() + policy_.reclaim_time), interrupt_);
       if (is_raised(interrupt_)) return give_up(Interrupted{});
       // Go on to the attempt after a permanent error too: a user who may not inspect the lock may still be
       // allowed to take it.
@@ -197,13 +197,13 @@ class Wait {
     const bool away_too_long =
         away_since_ && !policy_.waits_for_store && now - *away_since_ >= policy_.reconnect;
     const bool gives_up =
-        !waits_out_errors() || away_too_long || now >= policy_.limit || !is_transient(error_.kind);
+        !waits_out_errors() || away_too_long || now >= policy_.outage_limit() || !is_transient(error_.kind);
     if (gives_up && !insists_after(error_.kind)) {
       acquisition_.cancel(end_, now + cancel_time);
       return Result<AcquireResult>(Unexpected(std::move(error_)));
     }
     report_outage(error_);
-    if (!sleep_until(std::min(policy_.limit, now + pauses_.next()), interrupt_))
+    if (!sleep_until(std::min(policy_.outage_limit(), now + pauses_.next()), interrupt_))
       return give_up(Interrupted{});
     return std::nullopt;
   }

@@ -17,21 +17,26 @@ inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
 inline constexpr Backoff k_outage_pauses(Milliseconds(50), Milliseconds(1000));
 
 struct WaitPolicy {
-  bool wait = true;              // false: one attempt (-n)
-  Instant limit = k_never;       // give up at this time (-w)
-  Duration first_contact{};      // the longest wait for the answer to a request (--store-timeout)
-  Duration reconnect{};          // how long a queued waiter tries to reconnect
-  bool waits_for_store = false;  // also wait for an unreachable store, even at first contact, until `limit`
+  bool wait = true;          // false: one attempt (-n)
+  Instant limit = k_never;   // give up at this time (-w)
+  Duration first_contact{};  // the longest wait for the answer to a request (--store-timeout)
+  Duration reconnect{};      // how long a queued waiter tries to reconnect
+  // Also wait for an unreachable store, even at first contact, until outage_limit().
+  bool waits_for_store = false;
+  Instant limit_without_wait{};  // the end of that wait if `wait` is false
   bool falls_back = false;       // the work will go on without the store if that is unreachable
   // The caller may go on even after a failure. So wait out every outage that allows no fallback, and a store
   // that evicts.
   bool insists = false;
 
-  // The deadline for a request that is sent now. The request may take until `limit`, but gets at least
-  // `least`, and never more than `first_contact`. Without `wait` it gets all of `first_contact`.
+  Instant outage_limit() const { return !wait && waits_for_store ? limit_without_wait : limit; }
+
+  // The deadline for a request that is sent now. The request may take until outage_limit(), but gets at least
+  // `least`, and never more than `first_contact`. Without any wait it gets all of `first_contact`.
   Instant request_deadline(Duration least) const {
     const Instant now = BootClock::now();
-    return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
+    return wait || waits_for_store ? std::min(std::max(outage_limit(), now + least), now + first_contact)
+                                   : now + first_contact;
   }
   // Makes the first request by calling `request` with a deadline, and returns its Result. A short limit is no
   // proof of an outage. So the request gets all of `first_contact` if the run would fall back, and is

@@ -95,7 +95,7 @@ Result<Forecast> forecast_in_store(const Context& context, const Plan& plan, Dry
   if (forecast || !is_transient(forecast.error().kind)) return forecast;
   const Settings& settings = context.settings;
   const std::string outage = forecast.error().what + "; --if-unavailable ";
-  if (settings.if_unavailable.value == IfUnavailable::wait && settings.wait.value != Duration::zero())
+  if (settings.if_unavailable.value == IfUnavailable::wait)
     return Forecast{Forecast::Action::wait, outage + "waits for the store"};
   if (!wants_fallback(settings) || plan.claims.front().once ||
       forecast.error().kind != ErrorKind::unreachable)

@@ -445,6 +445,7 @@ void FlockInvocation::fit(WaitPolicy& policy) {
   policy.await_release = nullptr;  // await_old_keepers() has done that
   policy.limit = limit_;
   policy.wait = policy.limit != begun_ && !is_host_only();
+  policy.waits_for_store &= !is_host_only();
   const Setting<IfUnavailable>& choice = context_.settings.if_unavailable;
   policy.insists = policy.wait && request_.may_be_unchecked() &&
                    (choice.origin != Origin::flag || choice.value != IfUnavailable::fail);

@@ -70,7 +70,7 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
     };
   }
   if (first().once && context().store->capabilities().leases)
-    policy.await_mark = [this, limit = policy.limit](Instant deadline, Interrupt interrupt) {
+    policy.await_mark = [this, limit = policy.outage_limit()](Instant deadline, Interrupt interrupt) {
       return await_late_mark(*context().store, first(), limit, deadline, interrupt);
     };
   const auto report = [this, is_told = waits() || policy.insists](const std::string& what,

@@ -45,6 +45,10 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun) {
   policy.first_contact = settings.store_timeout.value;
   policy.reconnect = std::max(k_reconnect, settings.ttl.value);
   policy.waits_for_store = settings.if_unavailable.value == IfUnavailable::wait;
+  // A host that came later than that might repeat a job that another host has just done.
+  const Duration min_hold = settings.min_hold.value;
+  policy.limit_without_wait =
+      begun + std::min(settings.ttl.value, min_hold > Duration::zero() ? min_hold / 2 : Duration::max());
   policy.await_release = await_keeper_of_ended_script;
   return policy;
 }

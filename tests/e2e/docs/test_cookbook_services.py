@@ -3,6 +3,7 @@
 command line as systemd or the container engine would."""
 import json
 import os
+import re
 import shlex
 import signal
 
@@ -128,19 +129,18 @@ def test_containers(make_klock, make_redis, tmp_path):
 
 @pytest.mark.parametrize("kind", ["redis", "postgres"])
 def test_a_pod_waits_for_a_late_server_but_not_for_a_busy_lock(request, make_klock, tmp_path, kind):
-    (text,) = blocks("A sidecar or network that comes up late")
-    command = yaml.safe_load(text)["command"]
     manifest = yaml.safe_load(blocks("A job in a container")[1])
     usual = manifest["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["command"]
+    (option,) = re.findall(r"`(--if-unavailable, .*?)`", sections()["A job in a container"])
+    command = [*usual[:2], *yaml.safe_load(f"[{option}]"), *usual[2:]]
     server = request.getfixturevalue(kind)
     kitchen = Kitchen(make_klock(server.url), tmp_path / "kitchen")
     kitchen.logs("nightly-report")
     server.kill() if kind == "redis" else server.stop()
     assert kitchen.run(*usual).status == 69
-    assert kitchen.run(*("1s" if word == "1m" else word for word in command)).status == 69
+    assert kitchen.run(*("2s" if word == "5m" else word for word in command)).status == 69
 
     pod = kitchen.start(*command)
     wait_until(lambda: "waiting for it" in pod.err, what="the pod waits")
     server.start()
     assert pod.wait(20) == 0 and kitchen.run(*command).status == 0 and kitchen.logged() == ["nightly-report"]
-    assert not kitchen.left_out("A sidecar or network that comes up late")

@@ -93,9 +93,11 @@ def test_wait_keeps_the_wait_limit(store, name):
     assert kinds(store) == ["waiting", "gave_up"]
 
 
-def test_wait_without_waiting_fails(store, name):
-    done = store.run("run", "--if-unavailable", "wait", "-n", name, "--", "true")
-    assert done.status == 69 and kinds(store) == ["gave_up"]
+@pytest.mark.every_case
+@pytest.mark.parametrize("limits", [("--ttl", "1s", "--min-hold", "1h"), ("--min-hold", "2s")])
+def test_with_n_the_wait_ends_after_one_lease_or_half_of_min_hold(store, name, limits):
+    done = store.run("run", "--if-unavailable", "wait", "-n", *limits, name, "--", "true")
+    assert done.status == 69 and kinds(store) == ["waiting", "gave_up"] and 1 <= done.seconds < 1 + 0.9 * SLOW
 
 
 def test_wait_for_a_silent_store(store, down, name):

@@ -177,7 +177,7 @@ TEST_F(WaitLoop, WaitsOutAnOutageWhenToldTo) {
   EXPECT_EQ(session.count("cancel"), 0u);
 }
 
-TEST_F(WaitLoop, TheLimitNonblockOrARefusalEndsTheWaitForTheStore) {
+TEST_F(WaitLoop, TheLimitOrARefusalEndsTheWaitForTheStore) {
   const auto refused = [](Instant, Interrupt) -> Result<Attempt> {
     return failure(ErrorKind::refused, "no");
   };
@@ -188,20 +188,34 @@ TEST_F(WaitLoop, TheLimitNonblockOrARefusalEndsTheWaitForTheStore) {
     ErrorKind kind;
   };
   for (const Case& one : {Case{true, 120ms, {k_away}, ErrorKind::unreachable},
-                          Case{false, 10s, {k_away, k_held}, ErrorKind::unreachable},
+                          Case{false, 120ms, {k_away}, ErrorKind::unreachable},
                           Case{true, 10s, {k_away, refused, k_held}, ErrorKind::refused}}) {
     FakeSession session;
     session.attempts = one.attempts;
     auto policy = patient();
     policy.waits_for_store = true;
     policy.wait = one.wait;
-    policy.limit = BootClock::now() + one.limit;
+    const Instant limit = BootClock::now() + one.limit;
+    (one.wait ? policy.limit : policy.limit_without_wait) = limit;
     const auto got = acquire(session, policy, {}, {});
     ASSERT_FALSE(got);
     EXPECT_EQ(got.error().kind, one.kind);
     EXPECT_EQ(session.calls().back(), "cancel");
-    EXPECT_LT(BootClock::now(), policy.limit + 1s);
+    EXPECT_LT(BootClock::now(), limit + 1s);
   }
+}
+
+TEST_F(WaitLoop, NonblockWaitsForTheStoreAndThenTriesTheLockOnce) {
+  FakeSession session;
+  session.attempts = {k_away, k_away, k_busy, k_held};
+  auto policy = patient();
+  policy.waits_for_store = true;
+  policy.wait = false;
+  policy.limit = BootClock::now();
+  policy.limit_without_wait = policy.limit + 10s;
+  EXPECT_TRUE(std::holds_alternative<Busy>(*acquire(session, policy, {}, {})));
+  EXPECT_EQ(session.count("attempt once"), 3u);
+  EXPECT_EQ(session.count("attempt"), 0u);
 }
 
 TEST_F(WaitLoop, AnInterruptEndsTheWaitForTheStore) {

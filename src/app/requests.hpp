@@ -58,6 +58,11 @@ struct EachRequest : RunRequest {
   bool changed = false;
   bool clear = false;  // never together with `dry_run`
   std::optional<std::size_t> max_failures = {};
+  std::size_t retries = 0;
+  Duration retry_delay = std::chrono::seconds(1);
+  Duration delay{};
+  // The character itself. Never together with `changed`, `placeholder`, or `max_args` above 1.
+  std::optional<std::string> column_separator = {};
   std::optional<std::string> output_dir = {};   // never together with `output`
   std::optional<std::string> placeholder = {};  // -I
   bool has_double_dash = false;

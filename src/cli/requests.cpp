@@ -9,6 +9,7 @@
 #include "config/values/value_forms.hpp"
 #include "output/shell_quote.hpp"
 #include "util/text/number.hpp"
+#include "util/text/unicode.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
@@ -19,6 +20,7 @@ namespace {
 
 constexpr std::size_t k_most_parallel = 256;
 constexpr std::size_t k_most_args = 1000;
+constexpr std::size_t k_most_retries = 100;
 constexpr Duration k_shortest_interval = std::chrono::milliseconds(100);
 
 Status add_once(const ParsedWords& words, RunRequest& request) {
@@ -78,8 +80,40 @@ Status add_line_options(const ParsedWords& words, EachRequest& request) {
   return {};
 }
 
+Status add_columns(const ParsedWords& words, EachRequest& request) {
+  const auto typed = value_of(words, "colsep");
+  if (!typed) return {};
+  const bool is_escaped = typed->size() == 2 && typed->front() == '\\' &&
+                          std::ispunct(static_cast<unsigned char>(typed->back())) != 0;
+  const std::string separator = *typed == "\\t" ? "\t" : typed->substr(is_escaped ? 1 : 0);
+  if (separator.empty() || (separator.size() > 1 && decode_utf8(separator).length != separator.size()))
+    return usage_error("--colsep: '" + *typed +
+                       R"(' is not one character or '\t'; klock takes no regular expression)");
+  if (request.max_args > 1)
+    return refuse_together(words, "colsep", "max-args", "a command has the columns of one item");
+  if (request.placeholder) return usage_error("--colsep does not go with -I: write {1}, {2} and so on");
+  request.column_separator = separator;
+  return refuse_together(words, "colsep", "changed", "an item with columns is no file");
+}
+
+Status add_retries_and_delay(const ParsedWords& words, EachRequest& request) {
+  const std::string most = value_of(words, "retries").value_or("0");
+  request.retries = to_number<std::size_t>(most).value_or(SIZE_MAX);
+  if (request.retries > k_most_retries)
+    return usage_error("--retries: '" + most + "' is not a number from 0 to " +
+                       std::to_string(k_most_retries));
+  KLOCK_TRY(retry_delay, duration_of(words, "retry-delay"));
+  if (retry_delay && !is_given(words, "retries")) return usage_error("--retry-delay needs --retries");
+  request.retry_delay = retry_delay.value_or(request.retry_delay);
+  KLOCK_TRY(delay, duration_of(words, "delay"));
+  request.delay = delay.value_or(Duration());
+  return {};
+}
+
 Status add_item_options(const ParsedWords& words, EachRequest& request) {
   KLOCK_CHECK(add_line_options(words, request));
+  KLOCK_CHECK(add_columns(words, request));
+  KLOCK_CHECK(add_retries_and_delay(words, request));
   KLOCK_CHECK(check_not_both(words, "output", "output-dir"));
   request.output_dir = value_of(words, "output-dir");
   if (request.output_dir == "") return usage_error("--output-dir is empty");

@@ -62,6 +62,7 @@ constexpr std::string_view k_each_notes =
 {}, or else as its last argument. {.} is the item without its extension, {/}
 without its directory, {/.} without both, and {//} is its directory. In the
 string of -c or of sh -c, klock quotes them; -c also has the item as "$1".
+With --colsep, {1} and {2}, or "$1" and "$2", are the item's columns.
 An item that succeeds is marked as done. All invocations with the same NAME and
 store share the work, and a later invocation does only what is left.
 

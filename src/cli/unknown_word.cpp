@@ -54,18 +54,24 @@ constexpr OptionHabit k_option_habits[] = {
     {"i, replace", k_of_batches, "leave it out and write {} for the item, or use -I STR"},
     // The digits are what remains of a word such as -rn1.
     {"1, 2, 3, 4, 5, 6, 7, 8, 9, L, l, N, max-lines", k_of_batches,
-     "each line is one item and one word, and --max-args N gives a command several; to split an item, use -c "
-     "'set -f -- $1; ...'"},
-    {"colsep, C", k_of_batches,
-     "let the shell split the item, as in -c 'IFS=,; set -f -- $1; load \"$1\" \"$2\"'"},
+     "each line is one item and one word, and --max-args N gives a command several; to split an item, use "
+     "--colsep, or at blanks sh -c 'set -f; set -- $1; ...' sh"},
+    {"C, col-sep", k_of_batches, "use --colsep SEP"},
+    {"header, skip-first-line", k_of_batches,
+     "drop the first line with tail -n +2, and write {1}, {2} and so on"},
     {"a, arg-file", k_of_batches, "the list comes from standard input: write <FILE"},
     {"halt, halt-on-error", k_of_batches, "use --max-failures N"},
     {"joblog", k_of_batches,
      "leave it out: the store keeps the marks, which --dry-run shows, and a log: klock log 'NAME:*'"},
-    {"resume, resume-failed, retry-failed, retries", k_of_batches,
+    {"resume, resume-failed, retry-failed", k_of_batches,
      "leave it out: the same line again does the items that are not done"},
     {"f, force, redo", k_of_batches, "to do items again, first remove their marks with --clear"},
     {"jobs, parallel, slots", k_of_batches, "use -P N"},
+    {"retry", "retries"},
+    {"retry, retries, retry-delay", "unless",
+     "klock waits for a busy lock by default; to repeat a failed job, start it every few minutes with "
+     "--once: "
+     "see \"Retry and catch up\" in 'man klock-cookbook'"},
     {"timeout, t", "max-hold", "--wait limits the wait for the lock, --max-hold the time of the command"},
     {"timeout, t, W, try, lock-timeout, wait-timeout, max-wait, semaphoretimeout, semaphore-timeout, st",
      "wait"},

@@ -18,7 +18,7 @@ namespace {
 // The variables without a row in config/settings.def: those for passwords, and those that describe a hold.
 constexpr std::string_view k_other_variables =
     "KLOCK_PASSWORD_FILE, KLOCK_SENTINEL_PASSWORD_FILE, PGPASSWORD, KLOCK_NAME, KLOCK_ITEM, KLOCK_TOKEN, "
-    "KLOCK_FENCE, KLOCK_MODE, KLOCK_HELD, KLOCK_PLACES, KLOCK_UNTIL";
+    "KLOCK_FENCE, KLOCK_MODE, KLOCK_HELD, KLOCK_PLACES, KLOCK_UNTIL, KLOCK_ATTEMPT";
 
 }  // namespace
 

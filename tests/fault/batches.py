@@ -92,6 +92,15 @@ def runs_of_items(journal):
     return found
 
 
+def turns(runs):
+    """The runs of one item, with all attempts of a call as one: the item keeps its lock between them."""
+    found = {}
+    for run in runs:
+        turn = found.setdefault((run.who, run.fence), copy.copy(run))
+        turn.last, turn.end = run.last, run.end
+    return list(found.values())
+
+
 def was_frozen(journal, run):
     """A whole host may be frozen between the start of a command and its first record."""
     return any(fault.kind == "freeze_host" and fault.target == run.who and fault.begin < run.begin for fault in journal.faults.values())
@@ -130,8 +139,9 @@ def violations(journal, runs):
             if a.end and not may_lack_mark and not (b.fence < a.fence and is_disturbed(journal, b, b.begin)):
                 yield "repeated", b.begin, f"{b} began after the undisturbed success of {a}", (a.who, b.who)
         for index, run in enumerate(own):
-            if any(earlier.who == run.who for earlier in own[:index]):
-                yield "repeated", run.begin, f"{run} ran twice in one call", (run.who,)
+            attempts = [earlier for earlier in own[:index] if earlier.who == run.who]
+            if len(attempts) > run.retries or any(earlier.end or earlier.fence != run.fence for earlier in attempts):
+                yield "repeated", run.begin, f"{run} ran again in one call, and is no retry", (run.who,)
             yield from violations_of_drain(journal, run)
             if run.status != KILLED and run.last > run.exit:
                 yield "orphan", run.last, f"{run} lived longer than its call", (run.who,)

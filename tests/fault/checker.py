@@ -62,7 +62,7 @@ def check(journal, in_order=True):
 
 def check_batches(journal, verdict):
     runs = batches.runs_of_items(journal)
-    for holds in runs.values():
+    for holds in map(batches.turns, runs.values()):
         check_exclusion(journal, holds, verdict)
         check_fences(journal, holds, verdict)
     verdict.violations.extend(Violation(*found) for found in dict.fromkeys(batches.violations(journal, runs)))

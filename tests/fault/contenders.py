@@ -107,7 +107,7 @@ class Contenders:
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)
         if step.script:
             self._writer.note("script", who, *step.script)
-        for option in ("items", "newest", "limit"):
+        for option in ("items", "newest", "limit", "retries"):
             if getattr(step, option):
                 self._writer.note(option, who, getattr(step, option))
         if self._store.user(host):

@@ -6,8 +6,9 @@
 //     the record is written. It believes nothing that klock says but the fence and the item of --one-of. Ends with 42.
 //     plain: dies of SIGTERM; polite: ends by itself on it; stubborn: ignores it; family: the same, with a child that
 //     ignores it (the leader takes it along, unless it is killed itself).
-//   job item JOURNAL WHO NAME MODE MSEC KIND|failing ITEM
+//   job item JOURNAL WHO NAME MODE MSEC KIND|failing|flaky ITEM
 //     the same as WHO/PID, for `klock each`, but ends with 0. Only complete work has an end. failing: ends with 1.
+//     flaky: its first attempt does.
 //   job linger JOURNAL WHO NAME MODE MSEC
 //     signs of life alone: what the trap of a script does under the same hold.
 //   job pulse JOURNAL CPU
@@ -117,6 +118,7 @@ static int item(char **words) {
   who = own;
   work(words);
   if (strcmp(words[4], "failing") == 0) return 1;
+  if (strcmp(words[4], "flaky") == 0 && strcmp(getenv("KLOCK_ATTEMPT"), "1") == 0) return 1;
   if (!asked) note("end");
   return 0;
 }

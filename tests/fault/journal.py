@@ -9,6 +9,7 @@
     newest NS WHO latest|replace                    ... with that option
     limit NS WHO OPTION                             ... under that option of prlimit(1)
     list NS WHO ITEM...                             ... as `klock each`, whose commands are WHO/PID
+    retries NS WHO COUNT                            ... with --retries
     marked NS NAME ITEM...                          a dry run has found these items done
     drained NS WHO                                  the request of `each --drain` stands by now
     left NS WHO                                     `each --drain` has ended with 0, and without a warning
@@ -41,6 +42,7 @@ class Hold:
         self.user = self.script = self.newest = self.limit = None
         self.items = ()  # the names of the locks of its pool
         self.list = ()  # those of the items of its batch
+        self.retries = 0
         self.drained = self.left = None  # ns
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
@@ -100,6 +102,9 @@ class Journal:
     def _list(self, _ns, who, items):
         hold = self._hold(who)
         hold.list = [f"{hold.name}:{item}" for item in items]
+
+    def _retries(self, _ns, who, words):
+        self._hold(who).retries = int(words[0])
 
     def _marked(self, ns, name, items):
         self.marked += [(ns, f"{name}:{item}") for item in items]

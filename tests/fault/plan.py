@@ -47,6 +47,7 @@ class Step(NamedTuple):
     items: int = 0                # for --one-of
     newest: Optional[str] = None  # "latest" or "replace"
     parallel: int = 0             # -P: it is a call of `klock each`
+    retries: int = 0
 
     @property
     def kill_after_ms(self):
@@ -61,6 +62,7 @@ class Step(NamedTuple):
         tree = ["--tree"] if self.tree else []
         away = ["--if-unavailable", self.if_unavailable] if self.if_unavailable else []
         options += ["--one-of", f"0-{self.items - 1}"] if self.items else []
+        options += ["--retries", str(self.retries), "--retry-delay", f"{self.hold_ms}ms"] if self.retries else []
         options += [f"--{self.newest}", "--skip-exit-code", str(SUPERSEDED)] if self.newest else []
         subcommand = ["each", "-P", str(self.parallel)] if self.parallel else ["acquire" if self.script else "run"]
         return [*subcommand, "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, *away, self.name]
@@ -124,7 +126,8 @@ def batch_steps(seed, contender, modes=MODES):
     chance = random.Random(f"{seed} batch {contender}")
     for step in steps(seed, contender, modes):
         yield step._replace(name=chance.choice(["hot", "own"]), mode="exclusive", parallel=chance.randint(1, 3),
-                            kind=chance.choices([step.kind, "failing"], [9, 1])[0], hold_ms=step.hold_ms + chance.randrange(chance.choice([1, 300])),
+                            kind=chance.choices([step.kind, "failing", "flaky"], [7, 1, 2])[0], retries=chance.choice([0, 1, 2]),
+                            hold_ms=step.hold_ms + chance.randrange(chance.choice([1, 300])),
                             if_unavailable=chance.choice(["fail", "wait"]), pause_ms=chance.randrange(1500))
 
 

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The checker finds each law violated once, and lets a good journal pass."""
+import re
+
 from checker import check
 from journal import Journal
 
@@ -277,6 +279,19 @@ def test_an_item_that_starts_after_its_mark_or_again_in_one_call_is_found():
     assert found(call("c0.0", 50, 75, (10, 20, True)), again) == ["repeated"]
     assert found(call("c0.0", 21, -9, (10, 20, True)), fault(1, "kill_host", "c0.0", 20), ["marked 25000000 n a"], again) == ["repeated"]
     assert found(call("c0.0", 50, 0, (10, 20, False), (30, 40, True))) == ["repeated"]
+
+
+def test_a_retry_needs_the_option_an_earlier_failure_and_the_same_hold():
+    def retried(*runs):
+        lines = call("c0.0", 90, 123, *runs)
+        return [*(re.sub(r"exclusive \d+ 1$", "exclusive 5 1", line) for line in lines), "retries 0 c0.0 1"]
+
+    twice = (10, 20, False), (50, 60, False)
+    assert found(retried(*twice)) == []
+    assert found(retried(*twice, (70, 80, False))) == ["repeated"]
+    assert "repeated" in found(retried((10, 20, True), (50, 60, False)))
+    assert found(call("c0.0", 90, 123, *twice), ["retries 0 c0.0 1"]) == ["repeated"]
+    assert found(retried(*twice), call("c1.0", 41, 123, (30, 40, False))) == ["exclusion"]
 
 
 def test_only_an_item_that_was_taken_ahead_may_start_just_after_the_late_mark_of_a_disturbed_call():

@@ -106,6 +106,8 @@ void SimulatedBatch::perform(Invocation& invocation, Schedule::Step::Kind kind) 
   if (kind == Kind::inspect) inspect(invocation);
   if (kind == Kind::take) take(invocation);
   if (kind == Kind::start) start(invocation);
+  if (kind == Kind::retry) retry(invocation);
+  if (kind == Kind::give_up) give_up(invocation);
   if (kind == Kind::next_pass) schedule.next_pass(now);
   if (kind == Kind::recount) recount(invocation);
   if (kind == Kind::give_back)
@@ -237,27 +239,69 @@ void SimulatedBatch::start(Invocation& invocation) {
       why == ItemEnd::untried ? give_back(invocation, item) : release(invocation, item, false, [] {});
     }
     --invocation.commands;
+    schedule.on_launch(false, now);
     return schedule.on_command_end(std::nullopt);
   }
   for (const ItemIndex item : items) {
     EXPECT_TRUE(invocation.tried.insert(number_of(invocation, item)).second) << "an item has a second turn";
     starts.push_back({invocation.index, number_of(invocation, item), now});
   }
+  launch(invocation, {items});
+}
+
+void SimulatedBatch::retry(Invocation& invocation) {
+  Command command = invocation.waiting.extract(invocation.schedule->retry(now)).mapped();
+  EXPECT_GE(now, command.due) << "a retry comes early";
+  EXPECT_LT(invocation.failed, plan_.limits.most_failures.value_or(SIZE_MAX));
+  EXPECT_LE(now - Milliseconds(500) - plan_.round_trip, plan_.drain_at) << "a drained call starts a retry";
+  for (const ItemIndex item : command.items)
+    EXPECT_EQ(holders_[number_of(invocation, item)], &invocation) << "a retry starts without its lock";
+  launch(invocation, std::move(command));
+}
+
+void SimulatedBatch::give_up(Invocation& invocation) {
+  EXPECT_TRUE(now >= plan_.drain_at || invocation.schedule->has_most_failures()) << "retries end early";
+  end_command(invocation, invocation.waiting.extract(invocation.schedule->give_up()).mapped().items, true,
+              {});
+}
+
+// Only a delay needs the time of the real start.
+void SimulatedBatch::launch(Invocation& invocation, Command command) {
+  if (plan_.limits.delay == Duration::zero()) return run(invocation, std::move(command));
+  after(plan_.longest_launch * static_cast<int>(random_() % 101) / 100, invocation,
+        [=, this, &invocation] { run(invocation, command); });
+}
+
+void SimulatedBatch::run(Invocation& invocation, Command command) {
+  EXPECT_GE(now, std::exchange(invocation.next_launch, now + plan_.limits.delay)) << "a start comes early";
+  EXPECT_LE(command.attempts++, plan_.limits.retries);
+  launches.push_back(now);
+  invocation.schedule->on_launch(true, now);
+  const std::size_t first = number_of(invocation, command.items.front());
   const Duration usual =
       plan_.shortest + (plan_.longest - plan_.shortest) * static_cast<int>(random_() % 1001) / 1000;
-  const Duration time =
-      plan_.time_of ? plan_.time_of(invocation.index, number_of(invocation, items.front())).value_or(usual)
-                    : usual;
+  const Duration time = plan_.time_of ? plan_.time_of(invocation.index, first).value_or(usual) : usual;
   after(time, invocation, [=, this, &invocation] {
-    end_command(invocation, items);
-    invocation.schedule->on_command_end(time);
+    const bool fails = happens(plan_.failing_percent) || plan_.failing_items.contains(first);
+    if (!fails || !plan_retry(invocation, command)) end_command(invocation, command.items, fails, time);
   });
 }
 
-void SimulatedBatch::end_command(Invocation& invocation, const Items& items) {
+bool SimulatedBatch::plan_retry(Invocation& invocation, Command command) {
+  const ItemIndex first = command.items.front();
+  const auto wait = invocation.schedule->plan_retry(
+      first, command.attempts, [this](std::uint64_t limit) { return random_() % limit; }, now);
+  EXPECT_TRUE(wait || command.attempts > plan_.limits.retries || now >= plan_.drain_at ||
+              invocation.schedule->has_most_failures())
+      << "a retry is left out";
+  if (!wait) return false;
+  command.due = now + plan_.limits.retry_delay * (1 << std::min<std::size_t>(command.attempts - 1, 4));
+  invocation.waiting.emplace(first, std::move(command));
+  return true;
+}
+
+void SimulatedBatch::end_command(Invocation& invocation, const Items& items, bool fails, Duration took) {
   --invocation.commands;
-  const bool fails =
-      happens(plan_.failing_percent) || plan_.failing_items.contains(number_of(invocation, items.front()));
   for (const ItemIndex item : items) {
     if (fails) {
       ++invocation.failed;
@@ -269,6 +313,7 @@ void SimulatedBatch::end_command(Invocation& invocation, const Items& items) {
     invocation.schedule->on_success(item, now);
     plan_.limits.flushes ? invocation.unflushed.push_back(item) : mark(invocation, item);
   }
+  invocation.schedule->on_command_end(took);
 }
 
 void SimulatedBatch::release(Invocation& invocation, ItemIndex item, bool marks_it, const Event& then) {

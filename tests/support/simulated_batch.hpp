@@ -20,6 +20,7 @@ struct BatchPlan {
   Duration shortest{}, longest = shortest;
   std::function<std::optional<Duration>(std::size_t invocation, std::size_t item)> time_of = {};
   Duration flush_time{};
+  Duration longest_launch{};  // from the decision to the start of a command; only with a delay
   bool is_shuffled = false;
   bool may_count = true;  // the invocations see each other
   unsigned failing_percent = 0;
@@ -42,6 +43,11 @@ class SimulatedBatch {
     std::size_t invocation, item;
     Instant time;
   };
+  struct Command {
+    Items items;
+    std::size_t attempts = 0;
+    Instant due{};  // of its next attempt
+  };
   struct Invocation {
     std::size_t index = 0;
     std::vector<std::size_t> numbers;  // by index
@@ -52,6 +58,8 @@ class SimulatedBatch {
     std::map<std::size_t, Instant> ready, unmarked;  // since when; the latter from the end of the flush
     std::set<std::size_t> tried;
     Items unflushed;
+    std::map<ItemIndex, Command> waiting;  // for a retry, by the first item
+    Instant next_launch{};                 // the earliest that the delay allows
   };
 
   // Returns when all invocations have ended.
@@ -61,8 +69,8 @@ class SimulatedBatch {
   double seconds() const { return std::chrono::duration<double>(end.time_since_epoch()).count(); }
 
   std::deque<Invocation> invocations;
-  std::vector<Start> starts;
-  std::vector<Instant> marks, flushes;
+  std::vector<Start> starts;  // without the retries
+  std::vector<Instant> launches, marks, flushes;
   std::size_t lost_races = 0, takes = 0, given_back = 0;
   Instant now{}, end{};
 
@@ -86,7 +94,12 @@ class SimulatedBatch {
   void start(Invocation& invocation);
   void check_start(Invocation& invocation, const Items& items);
   void check_locks(Invocation& invocation, const Items& items);
-  void end_command(Invocation& invocation, const Items& items);
+  void retry(Invocation& invocation);
+  void give_up(Invocation& invocation);
+  void launch(Invocation& invocation, Command command);
+  void run(Invocation& invocation, Command command);
+  bool plan_retry(Invocation& invocation, Command command);
+  void end_command(Invocation& invocation, const Items& items, bool fails, Duration took);
   void release(Invocation& invocation, ItemIndex item, bool marks, const Event& then);
   void mark(Invocation& invocation, ItemIndex item);
   void give_back(Invocation& invocation, ItemIndex item);

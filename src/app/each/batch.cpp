@@ -49,7 +49,8 @@ Result<std::vector<std::string>> Batch::command_of(const Items& items) const {
   argv.back().replace(argv.back().size() - text.size(), text.size(), words.front());
   if (const std::string shell = users_shell(); is_posix_shell(shell)) {
     argv.push_back(shell);
-    argv.insert(argv.end(), some.begin(), some.end());
+    for (const std::string_view item : some)
+      for (const std::string_view argument : line.arguments_of(item)) argv.emplace_back(argument);
   }
   return argv;
 }

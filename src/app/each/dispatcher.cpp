@@ -5,6 +5,7 @@
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
 #include "app/nesting/self_deadlock.hpp"
+#include "output/human_time.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/random.hpp"
@@ -35,9 +36,10 @@ std::optional<Instant> Dispatcher::advance() {
   for (;;) {
     schedule_.set_stalled(!invocation_.messages.empty());
     schedule_.limit_takes(invocation_.holds.request_size());
-    const auto [step, until] = schedule_.next_step(BootClock::now());
+    const Instant now = BootClock::now();
+    const auto [step, until] = schedule_.next_step(now);
     if (step != wait && step != finish) {
-      perform(step);
+      perform(step, now);
       continue;
     }
     if (schedule_.has_read_marks()) state_.update(schedule_);
@@ -62,7 +64,7 @@ void Dispatcher::finish() {
   end_.wait_status = result.die_of != 0 ? result.die_of : W_EXITCODE(result.status, 0);
 }
 
-void Dispatcher::perform(Schedule::Step::Kind step) {
+void Dispatcher::perform(Schedule::Step::Kind step, Instant now) {
   using Kind = Schedule::Step::Kind;
   switch (step) {
     case Kind::read_marks:
@@ -70,17 +72,21 @@ void Dispatcher::perform(Schedule::Step::Kind step) {
     case Kind::inspect:
       return inspect();
     case Kind::take:
-      return held_.take(schedule_.begin_take(random_below, BootClock::now()));
+      return held_.take(schedule_.begin_take(random_below, now));
     case Kind::start:
       return start();
+    case Kind::retry:
+      return commands_->retry(schedule_.retry(now));
+    case Kind::give_up:
+      return commands_->give_up(schedule_.give_up());
     case Kind::give_back:
       for (const ItemIndex item : schedule_.give_back()) held_.give_back(held_[item]);
       return;
     case Kind::flush:
-      schedule_.begin_flush(BootClock::now());
+      schedule_.begin_flush(now);
       return held_.flush([this] { schedule_.on_flushed(BootClock::now()); });
     case Kind::next_pass:
-      return schedule_.next_pass(BootClock::now());
+      return schedule_.next_pass(now);
     case Kind::recount:
       return recount();
     case Kind::wait:
@@ -159,7 +165,7 @@ void Dispatcher::inspect() {
       return schedule_.on_failed_request();
     }
     if (!found) return on_failed_request(found.error());
-    on_inspected(found->first);
+    on_inspected(items, found->first);
     if (idle_inspections_ > k_eager_inspections) schedule_.put_off_next_pass(found->second);
   });
 }
@@ -170,13 +176,14 @@ Instant Dispatcher::rest() const {
   return KeptConnection(*context_.store).rest(turn.deadline(), interrupt_);
 }
 
-void Dispatcher::on_inspected(Inspection& found) {
+void Dispatcher::on_inspected(const Items& items, Inspection& found) {
   for (std::size_t i = 0; i < found.states.size(); ++i) {
     is_list_known_ |= found.marks[i].name || found.locks[i].occupancy != Occupancy::free;
     if (found.states[i] != StoredState::running) continue;
-    // A run joins the hold of its caller.
-    if (is_among(found.locks[i].holders, lock_.claim.ancestors))
-      found.states[i] = StoredState::pending;
+    if (schedule_.is_running(items[i]))
+      found.states[i] = found.locks[i].pause ? StoredState::paused : StoredState::running;
+    else if (is_among(found.locks[i].holders, lock_.claim.ancestors))
+      found.states[i] = StoredState::pending;  // a run joins the hold of its caller
     else if (schedule_.waits_for_others() && settings_.overdue.value > Duration::zero() &&
              !overdue_.found() && overdue_.check(context_, found.locks[i], Mode::exclusive))
       schedule_.end_with_this_pass();
@@ -192,16 +199,19 @@ void Dispatcher::on_inspected(Inspection& found) {
   if (found.pause) left_.pause = found.pause;
   if (found.drained_by) left_.drained_by = found.drained_by;
   if (found.pause || found.drained_by) schedule_.halt();
+  if (schedule_.awaits_retries()) check_reader();
   const bool is_idle =
       !schedule_.is_first_pass() && std::ranges::count(found.states, StoredState::pending) == 0;
   idle_inspections_ = is_idle ? idle_inspections_ + 1 : 0;
-  if (is_idle) on_store_works();
+  // A store that is full or read-only still answers an inspection.
+  if (is_idle || !has_failed_take_) on_store_works();
 }
 
 void Dispatcher::on_taken(const ItemTake& take) {
   if (const auto refused = std::ranges::count(take.ends, ItemEnd::refused); refused > 0)
     left_.add_refused(*take.refusal, static_cast<std::size_t>(refused));
   schedule_.on_taken(take.ends, BootClock::now());
+  has_failed_take_ = !take.status;
   take.status ? on_store_works() : on_error(take.status.error());
 }
 
@@ -288,9 +298,22 @@ void Dispatcher::on_end(ItemIndex item, const ItemResult& result) {
   left_.note_end(item, result.end);
   if (result.end != ItemEnd::failed) return;
   state_.add_failure(batch_, schedule_, store_, item, result);
-  // Each further command would do its work, and then die of SIGPIPE.
+  check_reader();
+}
+
+// Each further command would do its work, and then die of SIGPIPE.
+void Dispatcher::check_reader() {
   left_.lacks_reader |= !batch_.output_place() && has_no_reader(STDOUT_FILENO);
   if (left_.lacks_reader) schedule_.halt();
+}
+
+bool Dispatcher::plan_retry(ItemIndex item, std::size_t attempts, const std::string& why) {
+  const auto wait = schedule_.plan_retry(item, attempts, random_below, BootClock::now());
+  if (wait && context_.say.verbose())
+    invocation_.tell(
+        "attempt " + std::to_string(attempts) + " of " + batch_.quoted(item) + " has failed: " + why,
+        "the next starts in " + human_duration(std::chrono::floor<Milliseconds>(*wait)));
+  return wait.has_value();
 }
 
 void Dispatcher::on_failed_request(const Error& error) {

@@ -34,6 +34,9 @@ class Dispatcher final : public HeldItems::Listener {
 
   // For the CommandRunner.
   HeldItems& held() { return held_; }
+  void on_launch(bool has_started) { schedule_.on_launch(has_started, BootClock::now()); }
+  // Returns whether the command that begins with `item` gets a further attempt. `why` the last has failed.
+  bool plan_retry(ItemIndex item, std::size_t attempts, const std::string& why);
   void on_command_end(std::optional<Duration> took) { schedule_.on_command_end(took); }
   void on_end(ItemIndex item, const ItemResult& result) override;
   void on_fatal_error(const Error& error) override;
@@ -43,19 +46,20 @@ class Dispatcher final : public HeldItems::Listener {
   void on_success(ItemIndex item) override { schedule_.on_success(item, BootClock::now()); }
   void on_returned(ItemIndex item) override { schedule_.on_returned(item); }
 
-  void perform(Schedule::Step::Kind step);
+  void perform(Schedule::Step::Kind step, Instant now);
   template <class Request, class Then>
   void ask(Request request, Then then);
   void read_first_marks();
   void keep_witness();
   void inspect();
   Instant rest() const;
-  void on_inspected(Inspection& found);
+  void on_inspected(const Items& items, Inspection& found);
   void start();
   void recount();
   Instant show_progress() { return progress_.update(schedule_.counts(), schedule_.estimate()); }
   void on_own_news(const HoldNews& news);
   void abort();
+  void check_reader();
   void on_failed_request(const Error& error);
   void on_error(const Error& error);
   void on_store_works();
@@ -87,6 +91,7 @@ class Dispatcher final : public HeldItems::Listener {
   std::optional<Instant> away_since_;
   Backoff outage_pauses_ = k_outage_pauses;
   std::size_t confirmations_ = 0;  // of the invocation's lease, since the store has begun to refuse
+  bool has_failed_take_ = false;
   bool can_extend_ = true;
   bool has_started_ = false;
   bool is_keeping_witness_ = false;

@@ -26,9 +26,13 @@ class CommandRunner {
   // Precondition: fewer than ScheduleLimits::parallel are under way. HeldItems hears how each item ends, and
   // then the Dispatcher that the command is over.
   virtual void start(const Items& items) = 0;
+  // These two are for a command that Dispatcher::plan_retry() has accepted; `item` is its first. The latter
+  // reports its last failure.
+  virtual void retry(ItemIndex item) = 0;
+  virtual void give_up(ItemIndex item) = 0;
   virtual void on_trouble(const HeldItem& item) = 0;  // it has got a stop request, or is lost
   virtual void on_renewed() = 0;                      // any lease
-  // Stops all commands. Items that have not started are given back.
+  // Stops all commands. Items that have not started are given back, and those that wait for a retry fail.
   virtual void stop() = 0;
   // When the first command is stopped unless the leases are renewed, or else when the invocation's lease
   // ends.

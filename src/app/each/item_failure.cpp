@@ -4,8 +4,11 @@
 #include "app/run/run.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/stop/unstoppable.hpp"
+#include "util/exit_status.hpp"
 #include "util/text/join.hpp"
 #include "util/text/shell_word.hpp"
+
+#include <sys/wait.h>
 
 namespace klock {
 
@@ -35,6 +38,19 @@ FailureText describe_failed_command(const Batch& batch, const Settings& settings
   // Only the words about a failed start, or about the command's own status, can name the program.
   return {why, join(hints, "; "),
           end.exec_error || outcome.report.outcome == Outcome::completed ? cause : why};
+}
+
+bool may_be_retried(const CommandOutcome& end) {
+  if (!end.wait_status || end.has_stop_request_or_loss() || !end.survivor.empty()) return false;
+  if (end.stopped != StopCause::none) return end.stopped == StopCause::max_hold;
+  return end.wait_status != W_EXITCODE(k_exit_cannot_execute, 0) &&
+         end.wait_status != W_EXITCODE(k_exit_not_found, 0);
+}
+
+FailureText with_attempts(FailureText text, std::size_t attempts) {
+  const std::string count =
+      ", after " + std::to_string(attempts) + (attempts == 1 ? " attempt" : " attempts");
+  return {text.why + count, std::move(text.hint), text.cause + count};
 }
 
 FailureText describe_missing_program(const Batch& batch, ItemIndex item, const Plan::Missing& missing) {

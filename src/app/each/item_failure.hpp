@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The words for an item of `klock each` that has failed. These functions may read the program's file.
+// The words for an item of `klock each` that has failed, and whether a retry could help. These functions may
+// read the program's file.
 #pragma once
 
 #include "app/each/batch.hpp"
@@ -17,6 +18,9 @@ struct FailureText {
 // Words the end of the command of `item` as `klock run` would, but in one line.
 FailureText describe_failed_command(const Batch& batch, const Settings& settings, ItemIndex item,
                                     const CommandOutcome& end);
+// Whether --retries may start a command again that has failed in this way.
+bool may_be_retried(const CommandOutcome& end);
+FailureText with_attempts(FailureText text, std::size_t attempts);
 FailureText describe_missing_program(const Batch& batch, ItemIndex item, const Plan::Missing& missing);
 // For --changed. Precondition: `file` is neither regular nor missing.
 FailureText describe_unfit_file(const FileState& file);

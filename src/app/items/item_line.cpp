@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: MIT
 #include "app/items/item_line.hpp"
 
+#include "app/items/columns.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/join.hpp"
+#include "util/text/number.hpp"
 #include "util/text/percent.hpp"
 
 #include <libgen.h>
 
 #include <algorithm>
+#include <set>
 
 namespace klock {
 namespace {
@@ -36,6 +39,19 @@ bool has_braced(std::string_view line, std::string_view text) {
   return false;
 }
 
+// The numbers that follow a { in `line`, as those of {2} and {-1/}.
+std::set<int> numbers_after_braces(std::string_view line) {
+  std::set<int> numbers;
+  for (std::size_t at = line.find('{'); at != line.npos; at = line.find('{', at + 1))
+    numbers.insert(leading_number<int>(line.substr(at + 1)));
+  numbers.erase(0);
+  return numbers;
+}
+
+std::string column_placeholder(int column, const ItemPart& part) {
+  return std::string(part.placeholder).insert(1, std::to_string(column));
+}
+
 // Whether a letter after `text` would belong to the name of a variable.
 bool ends_in_variable(std::string_view text) {
   const std::size_t dollar = text.rfind('$');
@@ -54,6 +70,10 @@ bool is_posix_script(Reader reader) {
   return reader == Reader::posix_shell || reader == Reader::named_shell;
 }
 
+bool is_of_whole_item(const Placeholder& placeholder) {
+  return placeholder.kind < std::size(k_item_parts);
+}
+
 bool any_placeholder(const Placeholder& /*placeholder*/) {
   return true;
 }
@@ -62,14 +82,15 @@ bool any_placeholder(const Placeholder& /*placeholder*/) {
 
 Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view shell) {
   ItemLine line;
-  for (const ItemPart& part : k_item_parts) line.texts_.emplace_back(part.placeholder);
-  if (request.placeholder) line.texts_ = {*request.placeholder};
+  const std::string typed = request.shell_command.value_or(join(request.command, " "));
+  line.add_placeholders(request, typed);
   if (const auto& text = request.shell_command) {
     line.is_item_the_string_ = *text == line.texts_.front();
     const Reader reader = is_posix_shell(shell) ? Reader::posix_shell : Reader::other_shell;
-    line.add_word(*text, reader);
-    if (line.names_variable() && !request.placeholder) line.words_.front().placeholders.clear();
-    KLOCK_CHECK(line.check_habits(request));
+    line.words_.push_back(line.word_of(*text, reader));
+    if (line.names_variable() && !request.placeholder)
+      std::erase_if(line.words_.front().placeholders, is_of_whole_item);
+    KLOCK_CHECK(line.check_habits(request, typed));
     KLOCK_CHECK(line.check_for_several(request, std::array{reader}));
     if (!is_posix_shell(shell) && text->find("$1") != text->npos && !line.names_variable() &&
         !line.has_placeholder(any_placeholder))
@@ -78,14 +99,34 @@ Result<ItemLine> ItemLine::parse(const EachRequest& request, std::string_view sh
     return line;
   }
   std::vector<std::string> words = request.command;
-  words.push_back(line.texts_.front());
+  const std::size_t size = words.size();
+  words.resize(size + (line.separator_ ? 2 : 1), line.texts_.front());
   const std::vector<Reader> readers = readers_of(words);
-  for (std::size_t i = 0; i < request.command.size(); ++i) line.add_word(words[i], readers[i]);
-  KLOCK_CHECK(line.check_habits(request));
-  if (!line.has_placeholder(any_placeholder)) line.add_word(words.back(), readers.back());
+  for (std::size_t i = 0; i < size; ++i) line.words_.push_back(line.word_of(words[i], readers[i]));
+  KLOCK_CHECK(line.check_habits(request, typed));
+  if (!line.has_placeholder(any_placeholder)) {
+    line.words_.push_back(line.word_of(words[size], readers[size]));
+    if (line.separator_) line.further_column_ = line.word_of(words.back(), readers.back());
+  }
   KLOCK_CHECK(line.check_for_several(request, readers));
   if (request.max_args > 1) line.add_name_of_script(readers);
   return line;
+}
+
+void ItemLine::add_placeholders(const EachRequest& request, std::string_view line) {
+  separator_ = request.column_separator;
+  for (const ItemPart& part : k_item_parts) {
+    texts_.emplace_back(part.placeholder);
+    meanings_.push_back({0, part.of});
+  }
+  if (request.placeholder) texts_ = {*request.placeholder};
+  if (!separator_) return;
+  for (const int column : numbers_after_braces(line))
+    for (const ItemPart& part : k_item_parts) {
+      if (column < 0) break;
+      texts_.push_back(column_placeholder(column, part));
+      meanings_.push_back({static_cast<std::size_t>(column - 1), part.of});
+    }
 }
 
 // The word after a script is its $0, which would swallow an item.
@@ -98,7 +139,7 @@ void ItemLine::add_name_of_script(std::span<const Reader> readers) {
 }
 
 // A script that is only the placeholder is meant to run the item.
-void ItemLine::add_word(const std::string& text, Reader reader) {
+ItemLine::Word ItemLine::word_of(const std::string& text, Reader reader) const {
   const bool is_operand = reader == Reader::program_unless_option;
   const bool is_text =
       reader == Reader::program || is_operand || (reader != Reader::joining_shell && text == texts_.front());
@@ -113,7 +154,7 @@ void ItemLine::add_word(const std::string& text, Reader reader) {
         is_safe_without_quotes(std::string_view(text).substr(0, one.at),
                                std::string_view(text).substr(one.at + texts_[one.kind].size()));
   }
-  words_.push_back({text, std::move(found)});
+  return {text, std::move(found)};
 }
 
 bool ItemLine::names_variable() const {
@@ -127,7 +168,7 @@ bool ItemLine::has_placeholder(const std::function<bool(const Placeholder&)>& te
 }
 
 // Refuses what klock would do in another way than the line says, as with habits from xargs or GNU parallel.
-Status ItemLine::check_habits(const EachRequest& request) const {
+Status ItemLine::check_habits(const EachRequest& request, std::string_view line) const {
   const auto refuse = [](const std::string& what, const std::string& hint) {
     return failure(ErrorKind::usage, what, hint);
   };
@@ -150,24 +191,36 @@ Status ItemLine::check_habits(const EachRequest& request) const {
             "put the name in braces, as in ${name}{}");
   if (request.placeholder) return {};
 
-  const std::string own = "; if the braces are meant for the command, choose another placeholder with -I";
-  const std::string line = request.shell_command.value_or(join(request.command, " "));
+  if (separator_) KLOCK_CHECK(check_columns_in_line(line));
+  const std::string own =
+      separator_ ? "" : "; if the braces are meant for the command, choose another placeholder with -I";
   if (has_braced(line, "{#}")) return refuse("klock has no {#}", "put the number into the list" + own);
   if (has_braced(line, "{%}"))
     return refuse("klock has no {%}",
                   "for one of several resources, run the command under 'klock run --one-of'" + own);
   if (has_braced(line, "{=") && line.find("=}", line.find("{=") + 2) != line.npos)
     return refuse("klock runs no Perl in {= =}", "use -c, and let the shell change \"$1\"" + own);
-  if (!has_placeholder(any_placeholder) && !names_variable())
-    for (const std::string column : {"{1}", "{1.}", "{1/}", "{1//}", "{1/.}"})
-      if (has_braced(line, column))
-        return refuse("klock has no " + column,
-                      "write {} for the whole item, or use -c, and let the shell split \"$1\"" + own);
+  if (!has_placeholder(any_placeholder) && !names_variable() && !separator_)
+    for (const ItemPart& part : k_item_parts)
+      if (const std::string column = column_placeholder(1, part); has_braced(line, column))
+        return refuse(column + " needs --colsep", "add that, or write {} for the whole item" + own);
   if (request.shell_command &&
       has_placeholder([](const Placeholder& one) { return one.follows_exec && one.kind == 0; }))
     return refuse(
         "the {} after -exec or xargs may be meant for that program, but klock would put the item there",
         "choose another placeholder for the item, as with -I %");
+  return {};
+}
+
+Status ItemLine::check_columns_in_line(std::string_view line) const {
+  if (has_placeholder(is_of_whole_item))
+    return failure(ErrorKind::usage,
+                   "--colsep does not go with {} and its forms, which GNU parallel would split",
+                   R"(write {1}, {2} and so on; in the string of -c, the whole line is "$KLOCK_ITEM")");
+  for (const int column : numbers_after_braces(line))
+    for (const ItemPart& part : k_item_parts)
+      if (const std::string text = column_placeholder(column, part); column < 0 && has_braced(line, text))
+        return failure(ErrorKind::usage, "klock has no " + text, "count the columns from the first");
   return {};
 }
 
@@ -199,38 +252,68 @@ std::size_t ItemLine::uses_of_item() const {
                                1);  // the string of -c gets them as arguments
 }
 
+std::vector<std::string_view> ItemLine::arguments_of(std::string_view item) const {
+  return separator_ ? split_columns(item, *separator_) : std::vector{item};
+}
+
+// Calls `visit` for each word of the command, with the arguments that its placeholders refer to.
+void ItemLine::for_each_word(std::span<const std::string_view> arguments, const Visitor& visit) const {
+  for (const Word& word : words_) visit(word, arguments);
+  for (std::size_t i = 1; further_column_ && i < arguments.size(); ++i)
+    visit(*further_column_, arguments.subspan(i));
+}
+
+std::string ItemLine::text_of(const Placeholder& one, std::span<const std::string_view> arguments) const {
+  const auto [argument, part_of] = meanings_[one.kind];
+  return argument < arguments.size() ? part_of(arguments[argument]) : "";
+}
+
 Status ItemLine::check(std::string_view item) const {
-  const auto is_unknown = [&](const Placeholder& one) {
-    if (!one.may_begin_option || one.quoting == Quoting::unknown) return one.quoting == Quoting::unknown;
-    const std::string part = k_item_parts[one.kind].of(item);
-    return part.empty() || part.starts_with('-');
-  };
-  if (!has_placeholder(is_unknown) || is_plain_text(item)) return {};
+  const std::vector<std::string_view> all = arguments_of(item);
+  std::size_t least = 0;
+  bool is_unsafe = false;
+  for_each_word(all, [&](const Word& word, std::span<const std::string_view> arguments) {
+    for (const Placeholder& one : word.placeholders) {
+      const std::size_t argument = meanings_[one.kind].argument;
+      least = std::max(least, argument + 1);
+      // Without quotes, an empty column would vanish, and the next would take its place.
+      if (argument >= arguments.size() ||
+          (!arguments[argument].empty() && is_plain_text(arguments[argument])))
+        continue;
+      const std::string part = text_of(one, arguments);
+      is_unsafe |= one.quoting == Quoting::unknown ||
+                   (one.may_begin_option && (part.empty() || part.starts_with('-')));
+    }
+  });
+  if (separator_) KLOCK_CHECK(check_columns(all, *separator_, least));
+  if (!is_unsafe) return {};
   return failure(
       ErrorKind::bad_input,
-      "a shell could run a part of it, as klock cannot quote it in this place of the command",
+      std::string(separator_ ? "a shell could run a part of a column, or drop an empty one"
+                             : "a shell could run a part of it") +
+          ", as klock cannot quote it in this place of the command",
       "only letters, digits and _./:=@%+,- can stand there; use -c with \"$1\", and quote that yourself");
 }
 
 std::vector<std::string> ItemLine::words_for(const std::vector<std::string_view>& items) const {
   std::vector<std::string> words;
-  const std::string_view item = items.front();
-  for (const auto& [text, placeholders] : words_) {
-    if (items.size() > 1 && !placeholders.empty()) {
-      words.insert(words.end(), items.begin(), items.end());
-      continue;
-    }
-    std::string& word = words.emplace_back();
-    std::size_t copied = 0;
-    for (const Placeholder& placeholder : placeholders) {
-      word.append(text, copied, placeholder.at - copied);
-      const std::string part = k_item_parts[placeholder.kind].of(item);
-      const bool is_bare = placeholder.is_bare_if_plain && !part.empty() && is_plain_text(part);
-      word += is_bare ? part : quoted_for(placeholder.quoting, part);
-      copied = placeholder.at + texts_[placeholder.kind].size();
-    }
-    word.append(text, copied);
-  }
+  for_each_word(arguments_of(items.front()),
+                [&](const Word& typed, std::span<const std::string_view> arguments) {
+                  if (items.size() > 1 && !typed.placeholders.empty()) {
+                    words.insert(words.end(), items.begin(), items.end());
+                    return;
+                  }
+                  std::string& word = words.emplace_back();
+                  std::size_t copied = 0;
+                  for (const Placeholder& placeholder : typed.placeholders) {
+                    word.append(typed.text, copied, placeholder.at - copied);
+                    const std::string part = text_of(placeholder, arguments);
+                    const bool is_bare = placeholder.is_bare_if_plain && !part.empty() && is_plain_text(part);
+                    word += is_bare ? part : quoted_for(placeholder.quoting, part);
+                    copied = placeholder.at + texts_[placeholder.kind].size();
+                  }
+                  word.append(typed.text, copied);
+                });
   return words;
 }
 

@@ -19,11 +19,13 @@ class ItemLine {
   // says.
   static Result<ItemLine> parse(const EachRequest& request, std::string_view shell);
 
-  // Errors: bad_input, if a shell might take a part of `item` for code.
+  // Errors: bad_input, if a shell might take a part of `item` for code, and those of check_columns().
   Status check(std::string_view item) const;
   // The words of the command, or only the string of -c. Run them only if check() has succeeded. There are
   // several `items` only with --max-args.
   std::vector<std::string> words_for(const std::vector<std::string_view>& items) const;
+  // What the string of -c gets as $1, $2 and so on for `item`: its columns, or else the item.
+  std::vector<std::string_view> arguments_of(std::string_view item) const;
   // How often those words have each item, with --max-args.
   std::size_t uses_of_item() const;
   bool is_item_the_string() const { return is_item_the_string_; }  // of -c
@@ -35,14 +37,28 @@ class ItemLine {
     std::vector<Placeholder> placeholders;
   };
 
-  void add_word(const std::string& text, Reader reader);
+  // What a placeholder stands for.
+  struct Meaning {
+    std::size_t argument = 0;  // an index into arguments_of()
+    std::string (*part_of)(std::string_view);
+  };
+  using Visitor = std::function<void(const Word& word, std::span<const std::string_view> arguments)>;
+
+  void add_placeholders(const EachRequest& request, std::string_view line);
+  Word word_of(const std::string& text, Reader reader) const;
+  void for_each_word(std::span<const std::string_view> arguments, const Visitor& visit) const;
+  std::string text_of(const Placeholder& one, std::span<const std::string_view> arguments) const;
+  Status check_columns_in_line(std::string_view line) const;
   void add_name_of_script(std::span<const Reader> readers);
   bool has_placeholder(const std::function<bool(const Placeholder&)>& test) const;
   Status check_for_several(const EachRequest& request, std::span<const Reader> readers) const;
-  Status check_habits(const EachRequest& request) const;
+  Status check_habits(const EachRequest& request, std::string_view line) const;
 
   std::vector<std::string> texts_;  // of the placeholders; the first stands for the whole item
+  std::vector<Meaning> meanings_;   // one for each of `texts_`
   std::vector<Word> words_;
+  std::optional<Word> further_column_;  // for a command without placeholders: stands for each but the first
+  std::optional<std::string> separator_;
   bool is_item_the_string_ = false;
 };
 

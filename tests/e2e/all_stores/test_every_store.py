@@ -219,3 +219,9 @@ def test_a_hold_remembers_its_store(store):
 def test_each_does_every_item_once(store):
     calls = [each.run(store, items, each.ECHO) for items in ("ab", "abc")]
     assert [(call.status, call.out, call.err) for call in calls] == [(0, "a\nb\n", ""), (0, "c\n", "")]
+
+
+@but_on_redlock
+def test_each_retries_an_item_with_its_columns(store):
+    call = each.run(store, ["a,b"], "--colsep", ",", "--retries", "1", "--retry-delay", "0", "--delay", "1ms", "-c", "test $KLOCK_ATTEMPT = 2 && echo {2}")
+    assert (call.status, call.out, call.err) == (0, "b\n", "")

@@ -38,14 +38,14 @@ def done_items(kitchen, name, items):
     return [line[-1] for line in kitchen.shell(f"klock each --dry-run {name} <{items}").out.splitlines() if line.startswith("done")]
 
 
-@pytest.mark.parametrize("failures, status, pauses", [(0, 0, ["0"]), (2, 0, ["0", "60", "600"]), (3, 123, ["0", "60", "600"])])
-def test_the_loop_tries_only_the_failed_item_again_and_ends_with_the_last_status(kitchen, failures, status, pauses):
-    (script,) = blocks("Retry failed items")
-    kitchen.program("sleep", 'echo "$1"')
-    kitchen.logs("fill", f'test "$1" != c || test "$(grep -c "fill c" {kitchen.log})" -gt {failures}')
-    done = kitchen.shell(script)
-    assert (done.status, done.out.split(), len(kitchen.logged())) == (status, pauses, 11 + len(pauses))
-    assert not kitchen.left_out("Retry failed items")
+def test_two_invocations_together_keep_to_the_rate(kitchen):
+    (line,) = blocks("One rate for all hosts")
+    kitchen.logs("push")
+    kitchen.shell("seq 21 >ids")
+    calls = [kitchen.start("sh", "-c", line) for _ in range(2)]
+    assert [(call.wait(), call.err) for call in calls] == [(0, "")] * 2 and max(call.ended for call in calls) - calls[0].started >= 2
+    assert sorted(kitchen.logged()) == sorted(f"push {item}" for item in range(1, 22))
+    assert not kitchen.left_out("One rate for all hosts")
 
 
 def test_a_file_that_is_reported_twice_is_loaded_once(kitchen):

@@ -2,6 +2,7 @@
 """The recipes of klock-cookbook(7) that decide what `klock jobs` shows."""
 import pytest
 from support.cookbook import Kitchen, blocks, cron_command
+from support.proc import wait_until
 from support.records import jobs, pause, story
 
 
@@ -18,6 +19,34 @@ def test_each_host_gets_its_row(kitchen):
         assert kitchen.shell(cron_command(line)).status == 0
     assert list(jobs(kitchen.klock, "backup:*")) == ["backup:db1", "backup:db2"]
     assert not kitchen.left_out("A job on every host")
+
+
+def test_a_daily_job_is_retried_until_it_succeeds_and_is_due_again_on_the_next_day_in_utc(kitchen):
+    (line,) = blocks("Retry and catch up")
+    for day, status, runs in (1, 3, 1), (1, 0, 2), (1, 0, 2), (2, 0, 3):
+        kitchen.program("date", f'test "$*" = "-u +%F" && echo 2027-01-0{day}')
+        kitchen.logs("nightly-report", f"exit {status}")
+        assert (kitchen.shell(cron_command(line)).status, len(kitchen.logged())) == (status, runs)
+    assert not kitchen.left_out("Retry and catch up")
+
+
+def test_the_second_job_runs_once_and_not_while_the_first_has_failed_runs_or_is_paused(kitchen):
+    (script,) = blocks("One job after another")
+    kitchen.program("date", "echo 2027-01-01")
+    kitchen.logs("nightly-report")
+    kitchen.logs("export-orders", "exit 3")
+    assert kitchen.shell(script).status == 3
+    pause(kitchen.klock, "export")
+    assert kitchen.shell(script).status == 0 and kitchen.klock.run("resume", "export").status == 0
+    kitchen.logs("export-orders", "until test -e go; do sleep 0.02; done")
+    first = kitchen.start("sh", "-c", script)
+    wait_until(lambda: len(kitchen.logged()) == 2, what="the export runs")
+    skipped = kitchen.shell(script)
+    assert (skipped.status, skipped.out + skipped.err, kitchen.logged()) == (0, "", ["export-orders"] * 2)
+    kitchen.klock.let("go")
+    assert [host.wait() for host in [first, *(kitchen.start("sh", "-c", script) for _ in range(4))]] == [0] * 5
+    assert kitchen.logged()[2:] == ["nightly-report"]
+    assert not kitchen.left_out("One job after another")
 
 
 def test_lines_with_one_lock_get_their_rows(kitchen):

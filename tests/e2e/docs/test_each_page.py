@@ -28,7 +28,7 @@ def effects(kitchen, line, folder):
     """Runs the line in a new folder. Returns whether it has succeeded, what its commands got, and the files that it has made."""
     (folder / "in").mkdir(parents=True)
     (folder / "out").mkdir()
-    items = ["in/a,1.gz", "in/bad,2.gz", "in/$(x);,3.v2.gz", "in/c,4,5.gz"]
+    items = ["in/a,1.gz", "in/bad,2.gz", "in/$(x);,3.v2.gz", "in/c,4,5.gz", "in/*,6.gz"]
     for item in items:
         (folder / item).write_bytes(gzip.compress(item.encode() + b"\n"))
     (folder / "list").write_text("".join(item + ("\0" if " -0 " in line else "\n") for item in items))
@@ -38,7 +38,7 @@ def effects(kitchen, line, folder):
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.* \| `.*klock each", TEXT, re.M)) == 8
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.* \| `.*klock each", TEXT, re.M)) == 10
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)
@@ -52,7 +52,7 @@ def test_a_line_of_the_table_does_what_xargs_or_parallel_does(kitchen, tmp_path,
 
 
 def test_the_pipeline_of_the_table_fails_for_a_broken_file(kitchen):
-    (line,) = [ours for _, ours in EQUIVALENTS if "|" in ours]
+    (line,) = [ours for _, ours in EQUIVALENTS if "psql" in ours]
     kitchen.program("psql", "cat")
     assert kitchen.shell("echo text >a.gz; echo a.gz >list; " + line).status == 123
 
@@ -88,6 +88,13 @@ def test_only_march_is_done_again(kitchen):
     kitchen.program(pathlib.Path(kitchen.klock.directory, "fill"), 'echo "$1"')
     assert kitchen.shell("printf '%s\\n' 2026-02-28 2026-03-01 2026-03-31 2026-04-01 | tee days | klock each backfill true").status == 0
     assert kitchen.shell(example("--clear backfill")).out == "cleared 2 of 2 items\n2026-03-01\n2026-03-31\n"
+
+
+def test_the_lines_with_retries_and_columns_do_each_item(kitchen):
+    for name in "push", "fetch":
+        kitchen.program(pathlib.Path(kitchen.klock.directory, name), 'test $KLOCK_ATTEMPT = 2 && echo "$1"')
+    done = kitchen.shell(f"echo 7 >ids; echo u >urls; printf 'ids\\ta b\\n' >pairs; {example('./push')} {example('./fetch')} {example('<pairs')} cat 'a b'")
+    assert (done.status, done.out, done.err) == (0, "7\nu\n7\n", "")
 
 
 def test_the_migration_ends_at_the_first_failed_tenant(kitchen):

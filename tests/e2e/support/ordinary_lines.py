@@ -121,6 +121,8 @@ COMMANDS = [
     ["words", "{}"],
     ["words", "", "a b", "$HOME", "*", "-n", "--", "--once", "{}"],
     ["wc", "-l", "{}"],
+    ["words", "--retries", "3", "--delay", "1", "--colsep", ",", "{}"],
+    ["grep", "-cE", "^[0-9]{1},[a-z]{3}$", "{}"],
     ["cp", "-p", "{}", "backup/{}.bak"],
     ["mv", "{}", "backup"],
     ["gzip", "-n", "{}"],

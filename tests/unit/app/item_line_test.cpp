@@ -13,8 +13,10 @@ namespace {
 
 // The words of `command` are separated by tabs. A first word "-c" stands for that option.
 Result<ItemLine> line_of(const std::string& command, const std::optional<std::string>& placeholder = {},
-                         const char* shell = "/bin/sh", std::size_t max_args = 1) {
+                         const char* shell = "/bin/sh", std::size_t max_args = 1,
+                         const std::optional<std::string>& separator = {}) {
   EachRequest request;
+  request.column_separator = separator;
   request.max_args = max_args;
   request.name = "n";
   request.placeholder = placeholder;
@@ -42,6 +44,42 @@ TEST(ItemLine, ThePlaceholdersGiveThePartsOfAPath) {
                                                        {"{}.{.}", "{}.{|{}.{.}|.|{}.{"}};
   for (const auto& [item, parts] : cases)
     EXPECT_EQ(expanded(line_of("x\t{.}|{/}|{//}|{/.}"), item), std::string("x\t") + parts);
+}
+
+std::string with_columns(const std::string& command, const std::string& item, const char* separator = ",") {
+  return expanded(line_of(command, {}, "/bin/sh", 1, separator), item);
+}
+
+TEST(ItemLine, ColumnsReplaceTheirPlaceholdersOrElseAreAppended) {
+  EXPECT_EQ(with_columns("x\t{3}\t{2}\t{1}{1}", " a b ,,c,d"), "x\tc\t\ta ba b");
+  EXPECT_EQ(with_columns("x\t{2.}|{2/}|{2//}|{2/.}", "a,in/b.gz"), "x\tin/b|b.gz|in|b");
+  EXPECT_EQ(with_columns("x\t{1}|{10}", "1,2,3,4,5,6,7,8,9,ten"), "x\t1|ten");
+  EXPECT_EQ(with_columns("x\ty", "a b,,{1},"), "x\ty\ta b\t\t{1}\t");
+  EXPECT_EQ(with_columns("x", "a\u00a6b\u00a7", "\u00a6"), "x\ta\tb\u00a7");
+}
+
+TEST(ItemLine, AColumnInAShellsStringIsQuotedAndOtherBracesStay) {
+  EXPECT_EQ(with_columns("-c\tx {1} {2} ${1} {1,2} {1..3}", "$(a),"), "x '$(a)' '' ${1} {1,2} {1..3}");
+  EXPECT_EQ(with_columns("-c\tx {2} \"$KLOCK_ITEM\" {}", "a,b"), "x 'b' \"$KLOCK_ITEM\" {}");
+  EXPECT_EQ(with_columns("ssh\th\tx\t{1}", "a,b c"), "ssh\th\tx\ta");
+}
+
+TEST(ItemLine, AnItemFailsIfItsColumnsCannotReachTheCommandAsTheyAre) {
+  for (const auto& [command, item] : {std::pair{"x\t{3}", "a,b"},
+                                      {"x\t{1}", "a, \"b,c\""},
+                                      {"ssh\th\tx\t{2}", "a,b c"},
+                                      {"ssh\th\tx\t{1}\t{2}", ",b"},
+                                      {"ssh\th\tx", "a,b;c"}})
+    EXPECT_EQ(with_columns(command, item), "fails") << command;
+  EXPECT_EQ(with_columns("x", "\"a\";b", ";"), "fails");
+  EXPECT_EQ(with_columns("x", "5\" disk,b"), "x\t5\" disk\tb");
+  EXPECT_EQ(with_columns("x", "\"a\"|b", "|"), "x\t\"a\"\tb");
+}
+
+TEST(ItemLine, WithColumnsTheWholeItemAndColumnsFromTheEndAreRefused) {
+  for (const char* const command :
+       {"x\t{}", "x\t{1}\t{/.}", "-c\tx {}", "x\t{-1}", "x\t{1}\t{-2/}", "{1}\t{2}"})
+    EXPECT_EQ(with_columns(command, "a,b"), "refused") << command;
 }
 
 TEST(ItemLine, TheItemIsAppendedOnlyToACommandWithoutAPlaceholder) {

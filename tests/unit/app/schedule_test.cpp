@@ -167,6 +167,10 @@ BatchPlan seeded_plan(unsigned seed) {
     plan.outage_until = plan.outage_from + Milliseconds(random() % 5000);
   }
   if (random() % 3 == 0) plan.drain_at = Instant(Milliseconds(random() % 10'000));
+  plan.limits.retries = one_of({0, 0, 1, 4});
+  plan.limits.retry_delay = Milliseconds(one_of({0, 30, 1000}));
+  plan.limits.delay = Milliseconds(one_of({0, 0, 0, 3, 100, 2500}));
+  plan.longest_launch = Milliseconds(one_of({0, 2, 200}));
   return plan;
 }
 

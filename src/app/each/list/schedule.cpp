@@ -3,12 +3,18 @@
 
 #include <algorithm>
 #include <numeric>
+#include <span>
 
 namespace klock {
 namespace {
 
 // An inspection also finds a pause, which has to take effect within a second.
 constexpr Duration k_inspection_life = std::chrono::milliseconds(250);
+// Likewise, while the invocation only waits for a retry or for its delay.
+constexpr Duration k_idle_inspection_life = std::chrono::milliseconds(500);
+// With a delay, locks are taken only for the starts within this time. The rest of the second is for the time
+// that each start takes.
+constexpr Duration k_time_ahead = k_longest_wait_for_worker / 2;
 constexpr std::size_t k_least_window = 16;
 constexpr Duration k_flush_interval = std::chrono::seconds(1);
 // This bounds the work that an outage of the store and the death of the host repeat. It counts from the end
@@ -36,8 +42,9 @@ Schedule::Step Schedule::next_step(Instant now) const {
   if (is_last_recount_) return {request_ != Request::none ? wait : is_recounting() ? recount : finish};
   Step step = next_step_of_work(now);
   if (unflushed_ > 0 && !is_flushing_) {
-    const bool is_needed_now =
-        step.kind == wait && commands_ == 0 && (request_ == Request::none || awaits_marks(now));
+    const bool has_more =
+        request_ != Request::none || (is_delayed(now) && !is_halted_ && (has_queue() || !ready_.empty()));
+    const bool is_needed_now = step.kind == wait && commands_ == 0 && (!has_more || awaits_marks(now));
     if (now >= next_flush_ || is_needed_now) return {flush};
     step.until = std::min(step.until, next_flush_);
   }
@@ -50,30 +57,61 @@ bool Schedule::awaits_marks(Instant now) const {
   return !succeeded_.empty() && (keeps_order_of_marks() || now >= succeeded_.front().overdue_at);
 }
 
+std::size_t Schedule::most_ready_items(Instant now) const {
+  if (!has_delay()) return SIZE_MAX;
+  const Instant first = is_launching_ ? now + limits_.delay : std::max(now, next_start_);
+  const Instant last = now + k_time_ahead;
+  const std::size_t starts = first > last ? 0 : 1 + static_cast<std::size_t>((last - first) / limits_.delay);
+  return (starts - std::min(starts, retries_.count_due(last))) * limits_.max_args;
+}
+
 // With locks ahead, the invocation asks for more only when half of them are used, so that each request is for
 // many.
-std::size_t Schedule::wanted_locks() const {
+std::size_t Schedule::wanted_locks(Instant now) const {
   const std::size_t needed = (limits_.parallel - commands_) * limits_.max_args;
   const std::size_t ahead = ahead_.commands() * limits_.max_args;
   if (ready_.size() >= needed + (ahead + 1) / 2) return 0;
   const std::size_t held = running() + ready_.size() + returning();
-  return std::min({needed + ahead - ready_.size(), limits_.most_holds - std::min(held, limits_.most_holds),
-                   most_in_take_});
+  const std::size_t most = std::min(needed + ahead, most_ready_items(now));
+  return std::min({most - std::min(most, ready_.size()),
+                   limits_.most_holds - std::min(held, limits_.most_holds), most_in_take_});
+}
+
+std::optional<Schedule::Step> Schedule::next_start(Instant now) const {
+  if (is_stalled_ || awaits_marks(now) || is_delayed(now)) return std::nullopt;
+  if (!ready_.empty() && commands_ < limits_.parallel) {
+    const bool gets_more =
+        !has_refilled_ && (request_ == Request::take || (!queue_.empty() && wanted_locks(now) > 0));
+    if (ready_.size() >= limits_.max_args || !gets_more) return Step{Step::Kind::start};
+  }
+  return retries_.find_due(now) ? std::optional(Step{Step::Kind::retry}) : std::nullopt;
+}
+
+// A pause or a drain must also end a wait that no request would interrupt.
+Instant Schedule::next_idle_inspection() const {
+  if (is_halted_ || !has_read_marks()) return k_never;
+  const bool awaits_delay = has_delay() && has_queue() && commands_ < limits_.parallel &&
+                            next_start_ > inspected_at_ + k_idle_inspection_life;
+  return std::max(next_request_, std::min(retries_.next_inspection(),
+                                          awaits_delay ? inspected_at_ + k_idle_inspection_life : k_never));
 }
 
 Schedule::Step Schedule::next_step_of_work(Instant now) const {
   using enum Step::Kind;
+  if (retries_.find_ended(is_halted_)) return {give_up};
   const Instant stale_at = ready_.empty() ? k_never : ready_.front().since + k_longest_wait_for_worker;
   // The items of a take that is under way must not overtake those that we give back.
   if (!ready_.empty() && (is_halted_ || now >= stale_at))
     return {request_ == Request::take ? wait : give_back};
-  if (!ready_.empty() && commands_ < limits_.parallel && !is_stalled_ && !awaits_marks(now)) {
-    const bool gets_more =
-        !has_refilled_ && (request_ == Request::take || (!queue_.empty() && wanted_locks() > 0));
-    if (ready_.size() >= limits_.max_args || !gets_more) return {start};
-  }
-  Step step = request_ != Request::none || returning() > 0 ? Step{wait} : next_request(now);
-  step.until = std::min(step.until, stale_at);
+  if (const auto step = next_start(now)) return *step;
+  const bool may_ask = request_ == Request::none && returning() == 0;
+  const Instant inspect_at = may_ask ? next_idle_inspection() : k_never;
+  Step step = may_ask ? next_request(now) : Step{wait};
+  // On a distant store, an inspection is good for only one take.
+  if (now >= inspect_at && step.kind != take) return {inspect};
+  step.until = std::min({step.until, stale_at, inspect_at, retries_.next_due_after(now)});
+  for (const Instant time : {next_start_ - k_time_ahead, next_start_})
+    if (has_delay() && time > now) step.until = std::min(step.until, time);
   return step;
 }
 
@@ -84,13 +122,12 @@ Schedule::Step Schedule::next_request(Instant now) const {
   };
   if (is_halted_) return {has_own_items() ? wait : finish};
   if (!has_read_marks()) return from(next_request_, read_marks);
-  const bool has_queue = !queue_.empty() || !given_back_.empty();
   const bool is_blocked = is_stalled_ || (!keeps_order_of_marks() && awaits_marks(now));
-  if (has_queue && wanted_locks() > 0 && !is_blocked)
+  if (has_queue() && wanted_locks(now) > 0 && !is_blocked)
     return takeable_ > 0 && now < takeable_until_ ? Step{take} : from(next_request_, inspect);
   // A pause must keep the ready items from starting too.
   if (!ready_.empty()) return from(std::max(next_request_, takeable_until_), inspect);
-  if (has_queue || commands_ == limits_.parallel) return {wait};
+  if (has_queue() || commands_ == limits_.parallel) return {wait};
   if (passed_over_.empty() || is_last_pass_) return {has_own_items() ? wait : finish};
   if (!has_own_items()) return from(std::min(next_pass_, limit_), next_pass);
   return limits_.patience == Duration::zero() ? Step{wait} : from(next_pass_, next_pass);
@@ -138,12 +175,19 @@ Items Schedule::begin_inspection(Instant now) {
   requeue_given_back();
   request_ = Request::read;
   asked_at_ = now;
-  return {queue_.begin(), queue_.begin() + static_cast<std::ptrdiff_t>(std::min(window_, queue_.size()))};
+  Items items = inspected_retries_ = retries_.items();
+  items.insert(items.end(), queue_.begin(),
+               queue_.begin() + static_cast<std::ptrdiff_t>(std::min(window_, queue_.size())));
+  return items;
 }
 
 // Nobody waits for a paused lock, so such an item stays among those that are left.
-void Schedule::on_states(const std::vector<StoredState>& states, std::optional<Crowd> crowd, Instant now) {
+void Schedule::on_states(const std::vector<StoredState>& all, std::optional<Crowd> crowd, Instant now) {
   request_ = Request::none;
+  inspected_at_ = now;
+  for (std::size_t i = 0; i < inspected_retries_.size(); ++i)
+    retries_.on_inspected(inspected_retries_[i], all[i] == StoredState::paused, now + k_idle_inspection_life);
+  const auto states = std::span(all).subspan(inspected_retries_.size());
   inspection_time_ = now - asked_at_;
   Items pending;
   for (const StoredState state : states) {
@@ -156,7 +200,9 @@ void Schedule::on_states(const std::vector<StoredState>& states, std::optional<C
   queue_.insert(queue_.begin(), pending.begin(), pending.end());
   crowd_ = crowd.value_or(Crowd());
   is_shared_ = !crowd || crowd->size > 1;
-  const bool is_all_ours = !is_shared_ && !inspects_all_ && is_first_pass_ && pending.size() == states.size();
+  // During a long delay, another invocation may do all items between two inspections.
+  const bool is_all_ours = !is_shared_ && !inspects_all_ && is_first_pass_ &&
+                           pending.size() == states.size() && limits_.delay <= k_idle_inspection_life;
   takeable_ = is_all_ours ? queue_.size() : pending.size();
   // Items that are given back come first, and need an inspection of their own.
   if (returning() > 0 || !given_back_.empty()) takeable_ = 0;
@@ -203,7 +249,7 @@ std::vector<std::size_t> Schedule::choose_in_crowd(std::size_t count, const Choo
 }
 
 Items Schedule::begin_take(const Choose& choose, Instant now) {
-  std::vector<std::size_t> places(std::min(wanted_locks(), takeable_));
+  std::vector<std::size_t> places(std::min(wanted_locks(now), takeable_));
   std::iota(places.begin(), places.end(), 0);
   if (has_lost_race_ && crowd_.size > 1) places = choose_in_crowd(places.size(), choose);
   for (const std::size_t place : places) tally_.set(asked_.emplace_back(queue_[place]), ItemState::taken);
@@ -237,7 +283,37 @@ Items Schedule::start(const std::function<bool(ItemIndex)>& fits) {
   }
   ++commands_;
   has_refilled_ = false;
+  is_launching_ = has_delay();
   return items;
+}
+
+// The delay counts from the command's real start, which a look at its files may put off.
+void Schedule::on_launch(bool has_started, Instant now) {
+  is_launching_ = false;
+  if (has_started) next_start_ = now + limits_.delay;
+}
+
+// The random part keeps items that have failed together from coming back together.
+std::optional<Duration> Schedule::plan_retry(ItemIndex item, std::size_t attempts, const Choose& choose,
+                                             Instant now) {
+  if (is_halted_ || attempts > limits_.retries) return std::nullopt;
+  Duration wait = Retries::wait_after(attempts, limits_.retry_delay);
+  wait += Duration(choose(static_cast<std::uint64_t>(wait.count()) / 4 + 1));
+  retries_.add(item, now + wait);
+  return wait;
+}
+
+ItemIndex Schedule::retry(Instant now) {
+  const ItemIndex item = retries_.find_due(now).value();
+  retries_.remove(item);
+  is_launching_ = has_delay();
+  return item;
+}
+
+ItemIndex Schedule::give_up() {
+  const ItemIndex item = retries_.find_ended(is_halted_).value();
+  retries_.remove(item);
+  return item;
 }
 
 void Schedule::on_command_end(std::optional<Duration> took) {
@@ -317,6 +393,7 @@ void Schedule::plan_recount(Instant time, Duration pause) {
 }
 
 void Schedule::on_end(ItemIndex item, ItemEnd end, Instant now) {
+  retries_.remove(item);
   end_turn(item, end, now);
   while (!succeeded_.empty() && tally_.state_of(succeeded_.front().item) != ItemState::succeeded)
     succeeded_.pop_front();

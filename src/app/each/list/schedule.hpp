@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/each/list/lookahead.hpp"
+#include "app/each/list/retries.hpp"
 #include "app/each/list/tally.hpp"
 #include "app/reports/pace.hpp"
 #include "util/backoff.hpp"
@@ -34,6 +35,9 @@ struct ScheduleLimits {
   std::optional<Duration> patience = {};
   std::optional<std::size_t> most_failures = {};
   bool flushes = true;  // the disks are flushed before a mark is written
+  std::size_t retries = 0;
+  Duration retry_delay{};  // the first wait
+  Duration delay{};        // between two starts
 };
 
 // The invocations that are at work, including this one.
@@ -52,6 +56,10 @@ struct Crowd {
 // than one invocation. So from then on each of N invocations prefers every Nth item, among the first that are
 // pending.
 //
+// A command that waits for a retry keeps its worker, and its items count as running. Ready items start before
+// it, because their locks are given back after a second. With a delay, the retries that are due reduce the
+// locks that are taken, so they get their turn too.
+//
 // Every five to ten seconds, a recount (tally.hpp) takes the place of a wait. It changes only the counts.
 class Schedule {
  public:
@@ -61,6 +69,8 @@ class Schedule {
       inspect,
       take,
       start,
+      retry,
+      give_up,
       give_back,
       flush,
       next_pass,
@@ -75,9 +85,12 @@ class Schedule {
 
   Schedule(std::size_t items, const ScheduleLimits& limits);
 
+  // A function that performs the step must get the same `now`.
   Step next_step(Instant now) const;
   ItemCounts counts() const;
   bool is_done(ItemIndex item) const { return tally_.state_of(item) == ItemState::done; }
+  bool is_running(ItemIndex item) const { return tally_.state_of(item) == ItemState::running; }
+  bool awaits_retries() const { return !retries_.empty(); }
   std::optional<Estimate> estimate() const;                       // in boot_ms()
   bool has_read_marks() const { return first_unread_ == size_; }  // of all items
   bool has_most_failures() const { return limits_.most_failures && failed_here_ >= *limits_.most_failures; }
@@ -89,7 +102,9 @@ class Schedule {
   Items begin_reading_marks();
   // The items at the positions `refused` are left.
   void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
-  Items begin_inspection(Instant now);  // may be empty, as it also looks for a pause
+  // May be empty, as it also looks for a pause. Of an item that is_running(), it counts only whether that is
+  // `paused`.
+  Items begin_inspection(Instant now);
   // `crowd` is nullopt if this invocation may not see the others.
   void on_states(const std::vector<StoredState>& states, std::optional<Crowd> crowd, Instant now);
   Items begin_take(const Choose& choose, Instant now);
@@ -101,7 +116,15 @@ class Schedule {
 
   // The items of the next command: as many as `fits` accepts one after the other, and at least one.
   Items start(const std::function<bool(ItemIndex)>& fits);
-  void on_command_end(std::optional<Duration> took);  // nullopt: it has not started
+  // Each start() and each retry() needs this once, as soon as it is known whether the command has started.
+  void on_launch(bool has_started, Instant now);
+  // For a command that has failed `attempts` times, and could be repeated; `item` is its first. Returns the
+  // wait before the step `retry`, or nullopt if there is to be none. on_end() also ends that wait.
+  std::optional<Duration> plan_retry(ItemIndex item, std::size_t attempts, const Choose& choose, Instant now);
+  // These two return the first item of the command.
+  ItemIndex retry(Instant now);
+  ItemIndex give_up();
+  void on_command_end(std::optional<Duration> took);  // after its last attempt; nullopt: it has not started
   // Each item of start() needs on_end(), and before that on_success() if it is to get a mark. An item that is
   // `untried` then needs on_returned().
   void on_success(ItemIndex item, Instant now);
@@ -144,7 +167,13 @@ class Schedule {
   bool has_own_items() const { return running() + ready_.size() + returning() > 0; }
   bool keeps_order_of_marks() const { return limits_.most_failures && limits_.parallel == 1; }
   bool awaits_marks(Instant now) const;
-  std::size_t wanted_locks() const;
+  bool has_queue() const { return !queue_.empty() || !given_back_.empty(); }
+  bool has_delay() const { return limits_.delay > Duration::zero(); }
+  bool is_delayed(Instant now) const { return has_delay() && (is_launching_ || now < next_start_); }
+  std::size_t most_ready_items(Instant now) const;
+  std::size_t wanted_locks(Instant now) const;
+  std::optional<Step> next_start(Instant now) const;
+  Instant next_idle_inspection() const;
   Step next_step_of_work(Instant now) const;
   Step next_request(Instant now) const;
   std::vector<std::size_t> choose_in_crowd(std::size_t count, const Choose& choose);
@@ -162,6 +191,8 @@ class Schedule {
   ItemIndex first_unread_ = 0;
   std::deque<ItemIndex> queue_;  // the rest of this pass
   Items passed_over_;
+  Retries retries_;
+  Items inspected_retries_;         // by the inspection that is under way
   Items asked_;                     // by the take that is under way
   std::size_t held_with_take_ = 0;  // for so many commands the invocation has wanted locks
   std::size_t most_in_take_ = k_items_per_request;
@@ -178,7 +209,8 @@ class Schedule {
   Instant asked_at_{};
   Duration inspection_time_{};
   Duration mark_delay_{};  // from the success of our last marked item to its mark
-  Instant next_request_{}, next_pass_{}, next_flush_{};
+  Instant next_request_{}, next_pass_{}, next_flush_{}, next_start_{};
+  Instant inspected_at_{};
   Instant earliest_recount_ = k_never, next_recount_ = k_never;
   Instant limit_ = k_never;
   Backoff pauses_{std::chrono::milliseconds(20), std::chrono::milliseconds(250)};
@@ -186,6 +218,7 @@ class Schedule {
   bool inspects_all_ = false;
   bool has_lost_race_ = false;
   bool has_refilled_ = false;  // a take has ended since the last start
+  bool is_launching_ = false;  // on_launch() is still to come; only with a delay
   bool is_flushing_ = false;
   bool is_stalled_ = false;
   bool is_first_pass_ = true;

@@ -41,6 +41,7 @@ Result<std::unique_ptr<WorkerGuards>> WorkerGuards::plan(Run& run, const Batch& 
   umask(*options.file_mask);
   options.kept_fds = {ends[1]};
   options.serves_again = true;
+  options.report_start = batch.request.delay > Duration::zero();
   options.on_outlived = [&run](const SignalDenied& denied, Instant) {
     run.warn(warn_of_denied_signal(denied));
   };
@@ -67,7 +68,10 @@ ScheduleLimits WorkerGuards::limits() const {
           most_holds,
           run_.settings.wait.value,
           request.max_failures,
-          run_.settings.sync.value};
+          run_.settings.sync.value,
+          request.retries,
+          request.retry_delay,
+          request.delay};
 }
 
 CommandOptions WorkerGuards::options_for(std::size_t worker) const {

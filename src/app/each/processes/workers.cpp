@@ -65,7 +65,7 @@ std::function<bool(ItemIndex)> Workers::room_for_arguments() const {
 
 void Workers::start(const Items& items) {
   Worker& worker = *std::ranges::find(workers_, Worker::Stage::free, &Worker::stage);
-  worker.begun = BootClock::now();
+  worker.is_launching = true;
   for (const ItemIndex index : items) {
     HeldItem& item = held_[index];
     if (item.mismatch) {
@@ -82,6 +82,16 @@ void Workers::start(const Items& items) {
   worker.items.empty() ? set_free(worker) : look(worker);
 }
 
+void Workers::retry(ItemIndex item) {
+  Worker& worker = workers_.at(*held_[item].worker);
+  worker.is_launching = true;
+  look(worker);
+}
+
+void Workers::give_up(ItemIndex item) {
+  give_back(workers_.at(*held_[item].worker));
+}
+
 // A worker that has gone on meanwhile no longer awaits the findings.
 void Workers::in_background(Worker& worker, Worker::Stage stage, Findings given,
                             std::function<void(Findings&)> task, void (Workers::*then)(Worker&, Findings&)) {
@@ -94,7 +104,9 @@ void Workers::in_background(Worker& worker, Worker::Stage stage, Findings given,
                         });
 }
 
+// Each attempt has a look of its own, as an upload may have been completed since the last one.
 void Workers::look(Worker& worker) {
+  worker.begun = BootClock::now();
   std::vector<std::string> paths;
   for (const HeldItem* const item : worker.items) paths.emplace_back(batch_.texts[item->index]);
   worker.look = std::make_shared<FileLook>(std::move(paths));
@@ -108,16 +120,21 @@ Instant Workers::end_of_look(const Worker& worker) const {
 
 void Workers::on_looked(Worker& worker, Findings& found) {
   found.files = std::exchange(worker.look, {})->finish();
-  std::size_t i = 0;
-  for (HeldItem* const item : std::exchange(worker.items, {})) {
-    item->row->file = found.files[i++];
-    item->earlier_disk_errors = invocation_.tasks.disk_errors();
-    if (const FileState* const listed = batch_.file_of(item->index);
-        listed != nullptr && *listed != item->row->file)
-      end_for_file(*item, item->row->file, ItemEnd::changed);
-    else
-      worker.items.push_back(item);
+  const auto has_changed = [&](std::size_t i) {
+    const FileState* const listed = batch_.file_of(worker.items[i]->index);
+    return listed != nullptr && *listed != found.files[i];
+  };
+  // Leaving such an item would hide its failure, as after a command that moves broken files away.
+  for (std::size_t i = 0; worker.attempts > 0 && i < worker.items.size(); ++i)
+    if (has_changed(i)) return give_back(worker);
+  std::vector<HeldItem*> unchanged;
+  for (std::size_t i = 0; i < worker.items.size(); ++i) {
+    HeldItem& item = *worker.items[i];
+    item.row->file = found.files[i];
+    item.earlier_disk_errors = invocation_.tasks.disk_errors();
+    has_changed(i) ? end_for_file(item, found.files[i], ItemEnd::changed) : unchanged.push_back(&item);
   }
+  worker.items = std::move(unchanged);
   if (worker.items.empty()) return set_free(worker);
   const auto path = batch_.output_path_of(worker.items.front()->index);
   if (!path) return launch(worker);
@@ -155,7 +172,8 @@ Status Workers::start_guarded(Worker& worker, CommandOptions options) {
   KLOCK_TRY(command, GuardedCommand::prepare(std::move(options), std::move(worker.command)));
   worker.command = std::move(command);
   if (worker.command->guard() != earlier_guard) worker.shown_variables.reset();
-  const std::vector<std::string>& variables = worker.items.front()->variables;
+  std::vector<std::string> variables = worker.items.front()->variables;
+  variables.push_back("KLOCK_ATTEMPT=" + std::to_string(worker.attempts + 1));
   std::vector<std::string> ids{run_.plan.claims.front().token.id()};
   std::vector<int> descriptors = descriptors_;
   bool has_joined = run_.locks->lease().joined;
@@ -173,7 +191,9 @@ Status Workers::start_guarded(Worker& worker, CommandOptions options) {
   KLOCK_CHECK(worker.command->start(variables, deadline, descriptors,
                                     batch_.request.output_dir ? worker.output.fd() : run_.output.fd()));
   worker.stage = Worker::Stage::running;
-  worker.has_started = true;
+  worker.end = {};
+  worker.last_lines.clear();
+  if (++worker.attempts > 1) return {};
   for (const HeldItem* const item : worker.items) invocation_.holds.note_start(item->id);
   return {};
 }
@@ -237,6 +257,7 @@ void Workers::on_guard_event(Worker& worker) {
     };
     const auto event = worker.command->next_event(
         on_refusal, [this] { tell_of_suspension(invocation_.context, batch_.request.name, safe_until()); });
+    if (!event || *event) end_launch(worker, true);
     if (event && (!*event || !worker.end.record_end(**event))) return;
     if (!event) worker.end.stopped = StopCause::guard_gone;
     // What the command has left behind becomes our children only when its guard is gone.
@@ -246,6 +267,10 @@ void Workers::on_guard_event(Worker& worker) {
     worker.command.reset();
   }
   if (!worker.command) GuardedCommand::reap_orphans();
+}
+
+void Workers::end_launch(Worker& worker, bool has_started) {
+  if (std::exchange(worker.is_launching, false)) dispatcher_.on_launch(has_started);
 }
 
 void Workers::on_command_end(Worker& worker) {
@@ -286,7 +311,6 @@ void Workers::on_command_end(Worker& worker) {
 }
 
 void Workers::on_ended(Worker& worker, Findings& found) {
-  const ItemIndex first = worker.items.front()->index;
   if (found.survivors) {
     tell(worker, *found.survivors);
     worker.end.survivor = found.survivors->what;
@@ -295,11 +319,7 @@ void Workers::on_ended(Worker& worker, Findings& found) {
         invocation_.end.stop_request && all.size() < k_most_survivors)
       all += (all.empty() ? "" : "; ") + worker.end.survivor;
   }
-  if (!earns_mark(worker.end))
-    return fail(worker, describe_failed_command(batch_, settings_, first, worker.end),
-                has_url_secret(batch_.texts[first])
-                    ? shortened(masked_urls(found.last_lines), k_longest_output)
-                    : found.last_lines);
+  if (!earns_mark(worker.end)) return on_failure(worker, found.last_lines);
   for (std::size_t i = 0; i < worker.items.size(); ++i) {
     HeldItem& item = *worker.items[i];
     if (batch_.may_mark(item.row->file, found.files[i]))
@@ -310,18 +330,34 @@ void Workers::on_ended(Worker& worker, Findings& found) {
   set_free(worker);
 }
 
+void Workers::on_failure(Worker& worker, const std::string& last_lines) {
+  const ItemIndex first = worker.items.front()->index;
+  worker.failure = describe_failed_command(batch_, settings_, first, worker.end);
+  worker.last_lines =
+      has_url_secret(batch_.texts[first]) ? shortened(masked_urls(last_lines), k_longest_output) : last_lines;
+  if (may_be_retried(worker.end) && dispatcher_.plan_retry(first, worker.attempts, worker.failure.why))
+    worker.stage = Worker::Stage::waiting;
+  else
+    fail(worker, worker.failure);
+}
+
 // For --changed: ends an item whose `file` is not the version that the invocation has found at its start.
 void Workers::end_for_file(HeldItem& item, const FileState& file, ItemEnd if_regular) {
   if (!file.is_missing() && !file.is_regular) return held_.fail({&item}, describe_unfit_file(file));
   held_.leave(item, file.is_regular ? if_regular : ItemEnd::missing);
 }
 
-void Workers::fail(Worker& worker, const FailureText& text, const std::string& output) {
-  held_.fail(worker.items, text, worker.has_started ? &worker.end : nullptr, output);
+void Workers::fail(Worker& worker, const FailureText& text) {
+  const bool has_started = worker.attempts > 0;
+  held_.fail(worker.items,
+             has_started && batch_.request.retries > 0 ? with_attempts(text, worker.attempts) : text,
+             has_started ? &worker.end : nullptr, worker.last_lines);
   set_free(worker);
 }
 
+// Items that have had an attempt keep its failure.
 void Workers::give_back(Worker& worker) {
+  if (worker.attempts > 0) return fail(worker, worker.failure);
   for (HeldItem* const item : worker.items) {
     dispatcher_.on_end(item->index, {ItemEnd::untried});
     held_.give_back(*item);
@@ -330,7 +366,8 @@ void Workers::give_back(Worker& worker) {
 }
 
 void Workers::set_free(Worker& worker) {
-  const auto took = worker.has_started ? std::optional(BootClock::now() - worker.begun) : std::nullopt;
+  end_launch(worker, false);
+  const auto took = worker.attempts > 0 ? std::optional(BootClock::now() - worker.begun) : std::nullopt;
   if (worker.look) worker.look->finish();
   worker = {.command = std::move(worker.command), .shown_variables = std::move(worker.shown_variables)};
   dispatcher_.on_command_end(took);
@@ -345,7 +382,7 @@ void Workers::on_trouble(const HeldItem& item) {
   const bool is_first = !worker.end.has_stop_request_or_loss();
   if (is_first) worker.end.take_trouble(item.trouble);
   if (worker.stage == Worker::Stage::expiring) return on_command_end(worker);
-  if (!worker.has_started)
+  if (worker.awaits_start())
     return fail(worker, describe_failed_command(batch_, settings_, item.index, worker.end));
   if (worker.stage != Worker::Stage::running) return;
   if (item.trouble.lost.empty())
@@ -363,7 +400,7 @@ void Workers::on_renewed() {
 
 void Workers::forward(const signalfd_siginfo& signal, bool ends_invocation) {
   for (Worker& worker : workers_) {
-    if (ends_invocation && worker.stage != Worker::Stage::free && !worker.has_started) give_back(worker);
+    if (ends_invocation && worker.awaits_start()) give_back(worker);
     if (worker.stage != Worker::Stage::running) continue;
     // Even a command that has ended by now may have got the signal itself, as from the terminal.
     if (ends_invocation && worker.end.asked_to_end == 0) {
@@ -378,7 +415,7 @@ void Workers::stop() {
   for (Worker& worker : workers_)
     if (worker.stage == Worker::Stage::running)
       worker.command->stop(StopCause::forced);
-    else if (worker.stage != Worker::Stage::free && !worker.has_started)
+    else if (worker.awaits_start())
       give_back(worker);
 }
 

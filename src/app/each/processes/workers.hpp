@@ -17,6 +17,8 @@ class Workers final : public CommandRunner {
 
   std::function<bool(ItemIndex)> room_for_arguments() const override;
   void start(const Items& items) override;
+  void retry(ItemIndex item) override;
+  void give_up(ItemIndex item) override;
   void on_trouble(const HeldItem& item) override;
   void on_renewed() override;
   void stop() override;
@@ -26,7 +28,8 @@ class Workers final : public CommandRunner {
   // Handles the descriptors of add_descriptors(), and whatever is due.
   void serve(std::span<const pollfd> fds);
   Instant next_due() const;
-  // `ends_invocation`: see asks_batch_to_end(). Items that have not started are then given back.
+  // `ends_invocation`: see asks_batch_to_end(). Items that have not started are then given back, and
+  // those that wait for a retry fail.
   void forward(const signalfd_siginfo& signal, bool ends_invocation);
 
  private:
@@ -38,16 +41,22 @@ class Workers final : public CommandRunner {
     std::string last_lines = {};
   };
   struct Worker {
-    enum class Stage { free, looking, opening, running, expiring, ending } stage = Stage::free;
+    // After `ending` it is free, or `waiting` for a retry, which begins with `looking` again.
+    enum class Stage { free, waiting, looking, opening, running, expiring, ending } stage = Stage::free;
     std::vector<HeldItem*> items = {};
     Instant begun{};
-    CommandOutcome end = {};
+    std::size_t attempts = 0;  // that have started
+    CommandOutcome end = {};   // of the last attempt, like the next two
+    FailureText failure = {};
+    std::string last_lines = {};
     OutputFile output = {};
     std::shared_ptr<Findings> awaited = {};  // of the task that is under way
     std::shared_ptr<FileLook> look = {};     // while it is `looking`
     std::unique_ptr<GuardedCommand> command = {};
-    Fd shown_variables = {};  // of the guard of `command`
-    bool has_started = false;
+    Fd shown_variables = {};    // of the guard of `command`
+    bool is_launching = false;  // see Schedule::on_launch()
+
+    bool awaits_start() const { return stage > Stage::free && stage < Stage::running; }
   };
 
   void in_background(Worker& worker, Worker::Stage stage, Findings given, std::function<void(Findings&)> task,
@@ -60,10 +69,12 @@ class Workers final : public CommandRunner {
   Status start_guarded(Worker& worker, CommandOptions options);
   Instant deadline_of(const Worker& worker) const;
   void on_guard_event(Worker& worker);
+  void end_launch(Worker& worker, bool has_started);
   void on_command_end(Worker& worker);
   void on_ended(Worker& worker, Findings& found);
+  void on_failure(Worker& worker, const std::string& last_lines);
   void end_for_file(HeldItem& item, const FileState& file, ItemEnd if_regular);
-  void fail(Worker& worker, const FailureText& text, const std::string& output = {});
+  void fail(Worker& worker, const FailureText& text);
   void give_back(Worker& worker);
   void set_free(Worker& worker);
   void tell(const Worker& worker, const Warning& warning) const;

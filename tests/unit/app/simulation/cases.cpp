@@ -47,6 +47,9 @@ Scene seeded_scene(unsigned seed) {
   scene.outage_from = Milliseconds(random() % 3000);
   scene.outage_for = Milliseconds(one_of({0, 0, 500, 5000, 60'000}));
   if (random() % 5 == 0) scene.signal_at = Milliseconds(random() % 5000);
+  scene.limits.retries = one_of({0, 0, 1, 3});
+  scene.limits.retry_delay = Milliseconds(one_of({0, 30, 1000}));
+  scene.limits.delay = Milliseconds(one_of({0, 0, 0, 3, 100, 1500}));
   return scene;
 }
 

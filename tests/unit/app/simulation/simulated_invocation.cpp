@@ -123,10 +123,7 @@ std::function<bool(ItemIndex)> SimulatedInvocation::room_for_arguments() const {
 
 void SimulatedInvocation::note_start(const HeldItem& item) {
   const ItemIndex index = item.index;
-  const World::Lock* const lock = world_.holder_of(item.claim.lock.key);
   World::Work& work = world_.works[item.claim.lock.key];
-  EXPECT_TRUE(lock != nullptr && lock->token == item.claim.token.value) << index << " lacks its lock";
-  EXPECT_FALSE(std::exchange(work.is_running, true)) << index << " runs twice at once";
   EXPECT_TRUE(world_.has_long_outage() || work.owed_by.empty()) << index << " has succeeded already";
   EXPECT_EQ(std::ranges::count(starts_, index), 0) << index << " has a second turn";
   ++work.starts;
@@ -137,7 +134,6 @@ void SimulatedInvocation::start(const Items& items) {
   const ScheduleLimits& limits = world_.scene.limits;
   EXPECT_LT(commands_.size(), limits.parallel);
   EXPECT_LE(items.size(), limits.max_args);
-  EXPECT_LT(counts().failed_here, limits.most_failures.value_or(SIZE_MAX));
   const std::size_t worker = workers_++;
   Command& command = commands_[worker] = {{}, world_.now};
   for (const ItemIndex index : items) {
@@ -147,13 +143,40 @@ void SimulatedInvocation::start(const Items& items) {
     item.row->state = ItemState::running;
     holds_.note_start(item.id);
   }
+  launch(worker);
+}
+
+void SimulatedInvocation::retry(ItemIndex item) {
+  const std::size_t worker = *dispatcher_.held()[item].worker;
+  EXPECT_TRUE(std::exchange(commands_.at(worker).is_waiting, false));
+  launch(worker);
+}
+
+void SimulatedInvocation::give_up(ItemIndex item) {
+  end_command(*dispatcher_.held()[item].worker);
+}
+
+void SimulatedInvocation::launch(std::size_t worker) {
+  const ScheduleLimits& limits = world_.scene.limits;
+  Command& command = commands_.at(worker);
+  EXPECT_LT(counts().failed_here, limits.most_failures.value_or(SIZE_MAX));
+  EXPECT_LE(command.attempts++, limits.retries);
+  EXPECT_GE(world_.now, std::exchange(next_launch_, world_.now + limits.delay)) << "a start comes early";
+  for (const HeldItem* const item : command.items) {
+    const World::Lock* const lock = world_.holder_of(item->claim.lock.key);
+    EXPECT_TRUE(lock != nullptr && lock->token == item->claim.token.value)
+        << item->index << " lacks its lock";
+    EXPECT_FALSE(std::exchange(world_.works[item->claim.lock.key].is_running, true))
+        << item->index << " runs twice at once";
+  }
+  dispatcher_.on_launch(true);
   const auto longest = static_cast<std::uint64_t>(world_.scene.longest_command.count());
-  at(world_.now + Duration(1 + world_.random() % longest), [this, worker] { end_command(worker); });
+  at(world_.now + Duration(1 + world_.random() % longest), [this, worker] { end_attempt(worker); });
   guard(worker);
 }
 
 void SimulatedInvocation::guard(std::size_t worker) {
-  if (!commands_.contains(worker)) return;
+  if (!commands_.contains(worker) || commands_[worker].is_waiting) return;
   Instant deadline = lock_.lease.deadline;
   for (const HeldItem* const item : commands_[worker].items) deadline = std::min(deadline, item->deadline);
   if (world_.now < deadline - k_stop_margin)
@@ -164,7 +187,8 @@ void SimulatedInvocation::guard(std::size_t worker) {
 
 void SimulatedInvocation::stop_command(std::size_t worker, StopCause cause) {
   commands_.at(worker).end.stopped = cause;
-  at(world_.now + Milliseconds(1), [this, worker] { end_command(worker); });
+  if (commands_[worker].is_waiting) return end_command(worker);
+  at(world_.now + Milliseconds(1), [this, worker] { end_attempt(worker); });
 }
 
 void SimulatedInvocation::on_trouble(const HeldItem& item) {
@@ -172,7 +196,7 @@ void SimulatedInvocation::on_trouble(const HeldItem& item) {
 }
 
 void SimulatedInvocation::stop() {
-  for (const auto& [worker, command] : commands_) stop_command(worker, StopCause::forced);
+  for (const auto& [worker, command] : std::map(commands_)) stop_command(worker, StopCause::forced);
 }
 
 void SimulatedInvocation::send_signal() {
@@ -182,16 +206,21 @@ void SimulatedInvocation::send_signal() {
   });
 }
 
+void SimulatedInvocation::end_attempt(std::size_t worker) {
+  if (!commands_.contains(worker)) return;
+  Command& command = commands_[worker];
+  command.end.wait_status = W_EXITCODE(world_.happens(world_.scene.failing_percent) ? 1 : 0, 0);
+  for (const HeldItem* const item : command.items) world_.works[item->claim.lock.key].is_running = false;
+  command.is_waiting = !earns_mark(command.end) && may_be_retried(command.end) &&
+                       dispatcher_.plan_retry(command.items.front()->index, command.attempts, "exit 1");
+  if (!command.is_waiting) end_command(worker);
+}
+
 void SimulatedInvocation::end_command(std::size_t worker) {
-  auto node = commands_.extract(worker);
-  if (!node) return;
-  auto& [items, begun, end] = node.mapped();
-  end.wait_status = W_EXITCODE(world_.happens(world_.scene.failing_percent) ? 1 : 0, 0);
+  const auto [items, begun, end, attempts, is_waiting] = commands_.extract(worker).mapped();
   for (HeldItem* const item : items) {
-    World::Work& work = world_.works[item->claim.lock.key];
-    work.is_running = false;
     if (!earns_mark(end)) continue;
-    work.owed_by = item->claim.token.value;
+    world_.works[item->claim.lock.key].owed_by = item->claim.token.value;
     unflushed_.push_back(item->claim.lock.key);
     dispatcher_.held().succeed(*item, end, {});
   }

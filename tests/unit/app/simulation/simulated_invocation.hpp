@@ -25,10 +25,14 @@ class SimulatedInvocation final : CommandRunner, TaskRunner {
     std::vector<HeldItem*> items;
     Instant begun;
     CommandOutcome end = {};
+    std::size_t attempts = 0;
+    bool is_waiting = false;  // for a retry
   };
 
   std::function<bool(ItemIndex)> room_for_arguments() const override;
   void start(const Items& items) override;
+  void retry(ItemIndex item) override;
+  void give_up(ItemIndex item) override;
   void on_trouble(const HeldItem& item) override;
   void on_renewed() override {}
   void stop() override;
@@ -44,8 +48,10 @@ class SimulatedInvocation final : CommandRunner, TaskRunner {
   void follow();
   void work();
   void note_start(const HeldItem& item);
+  void launch(std::size_t worker);
   void guard(std::size_t worker);
   void stop_command(std::size_t worker, StopCause cause);
+  void end_attempt(std::size_t worker);
   void end_command(std::size_t worker);
 
   World& world_;
@@ -65,6 +71,7 @@ class SimulatedInvocation final : CommandRunner, TaskRunner {
   Items starts_;
   std::vector<std::string> unflushed_;
   Instant next_advance_ = k_never, next_work_ = k_never;
+  Instant next_launch_{};
   bool is_in_round_ = false;
   Instant ended_at_ = k_never;
 };

@@ -39,11 +39,11 @@ struct WaitPolicy {
                                    : now + first_contact;
   }
   // Makes the first request by calling `request` with a deadline, and returns its Result. A short limit is no
-  // proof of an outage. So the request gets all of `first_contact` if the run would fall back, and is
-  // repeated with the rest of that time if the limit has cut short the login to a distant server.
+  // proof of an outage. So the request gets all of `first_contact` if the run would fall back or has -n, and
+  // is repeated with the rest of that time if the limit has cut short the login to a distant server.
   auto make_contact(const auto& request) const {
     const Instant latest = BootClock::now() + first_contact;
-    auto answer = request(request_deadline(falls_back ? first_contact : k_least_contact_time));
+    auto answer = request(request_deadline(falls_back || !wait ? first_contact : k_least_contact_time));
     if (!answer && answer.error().was_in_progress && BootClock::now() < latest) return request(latest);
     return answer;
   }

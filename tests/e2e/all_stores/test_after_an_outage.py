@@ -25,6 +25,23 @@ def outlast_the_lease(klock, job):
 
 
 @deep
+@pytest.mark.parametrize("kind, away", [("redis", "kill"), ("postgres", "stop")])
+def test_with_one_setting_lines_with_n_outwait_a_restart_and_do_their_job_once(request, make_klock, tmp_path, kind, away):
+    server = request.getfixturevalue(kind)
+    klock = make_klock(server.url)
+    (tmp_path / "klock.toml").write_text('if-unavailable = "wait"\n')
+    klock.env["KLOCK_CONFIG"] = str(tmp_path / "klock.toml")
+    lines = ["run -n -E 0 --min-hold 2m a echo a", "run -n -E 0 --once k b echo b", "each -n -E 0 c /bin/echo <list"] * 2 + ["flock -n d echo d"]
+    klock.start_program("sh", "-c", "echo c >list").wait()
+    getattr(server, away)()
+    runs = [klock.start_program("sh", "-c", f"exec {klock.path} {line}") for line in lines]
+    wait_until(lambda: all("waiting for it" in run.err for run in runs), what="all know of the outage")
+    server.start()
+    assert [run.wait(30) for run in runs] == [0] * 7 and sorted("".join(run.out for run in runs).split()) == list("abcd")
+    assert klock.run("run", "-n", "a", "true").status == 75
+
+
+@deep
 @pytest.mark.parametrize("kind, away, back", [("redis", "kill", "start"), ("redis", "freeze", "thaw"), ("postgres", "crash", "start")])
 def test_a_success_during_a_long_outage_is_not_repeated(request, make_klock, kind, away, back):
     server = request.getfixturevalue(kind)

@@ -218,6 +218,19 @@ TEST_F(WaitLoop, NonblockWaitsForTheStoreAndThenTriesTheLockOnce) {
   EXPECT_EQ(session.count("attempt"), 0u);
 }
 
+TEST_F(WaitLoop, WithNonblockAShortWaitForTheStoreDoesNotCutTheFirstRequestShort) {
+  FakeSession session;
+  session.attempts = {[](Instant deadline, Interrupt) -> Result<Attempt> {
+    if (deadline < BootClock::now() + 5s) return failure(ErrorKind::unreachable, "no answer");
+    return Lease{};
+  }};
+  const WaitPolicy policy{.wait = false,
+                          .first_contact = 5s,
+                          .waits_for_store = true,
+                          .limit_without_wait = BootClock::now() + 2s};
+  EXPECT_TRUE(acquire(session, policy, {}, {}));
+}
+
 TEST_F(WaitLoop, AnInterruptEndsTheWaitForTheStore) {
   FakeSession session;
   session.attempts = {k_away};

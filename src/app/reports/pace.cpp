@@ -29,12 +29,14 @@ void Pace::confirm(std::size_t workers) {
     confirmed_.pop_front();
 }
 
-std::optional<Estimate> Pace::estimate(std::size_t total) const {
+std::optional<Estimate> Pace::estimate(std::size_t total, Duration least_gap) const {
   if (confirmed_.size() < 2 || latest_->done >= total) return std::nullopt;
   const Count& first = confirmed_.front();
   const Count& last = confirmed_.back();
-  const double gap_ms = std::chrono::duration<double, std::milli>(last.since - first.since).count() /
-                        static_cast<double>(last.done - first.done);
+  using Gap = std::chrono::duration<double, std::milli>;
+  const double gap_ms =
+      std::max<Gap>(Gap(last.since - first.since) / static_cast<double>(last.done - first.done), least_gap)
+          .count();
   const auto after = [](Instant time, double ms) { return boot_ms(time) + static_cast<std::int64_t>(ms); };
   return Estimate{after(last.since, gap_ms * static_cast<double>(total - last.done)),
                   after(latest_->since, std::max(k_most_silent_gaps * gap_ms, k_least_silence_ms))};

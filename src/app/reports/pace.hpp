@@ -24,7 +24,8 @@ class Pace {
   void confirm(std::size_t workers);
 
   // When `total` items will be done, in boot_ms(). nullopt if there is no rate, or so many are done.
-  std::optional<Estimate> estimate(std::size_t total) const;
+  // `least_gap` is the least time for each mark.
+  std::optional<Estimate> estimate(std::size_t total, Duration least_gap = {}) const;
 
  private:
   struct Count {

@@ -90,6 +90,22 @@ TEST(Delay, ItemsStartAtItsRateAndNoLockIsTakenInVain) {
     }
 }
 
+TEST(Delay, TheEstimateIsRightFromTheFirstMarkOn) {
+  std::size_t estimates = 0;
+  const auto check = [&](const SimulatedBatch& batch) {
+    if (const auto estimate = batch.invocations.front().schedule->estimate()) {
+      EXPECT_NEAR(static_cast<double>(estimate->end_ms), 295'000, 6000);
+      ++estimates;
+    }
+  };
+  const SimulatedBatch batch({.items = 60,
+                              .limits = {.delay = std::chrono::seconds(5)},
+                              .shortest = Milliseconds(5),
+                              .each_second = check},
+                             1);
+  EXPECT_GT(estimates, 290U);
+}
+
 TEST(Delay, RetriesGetTheirTurnAmongNewItems) {
   const SimulatedBatch batch(
       {.items = 1000,

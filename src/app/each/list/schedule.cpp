@@ -138,10 +138,13 @@ ItemCounts Schedule::counts() const {
   return {done, running(), failed, size_ - done - running() - failed, done_here_, failed_here_};
 }
 
-// This invocation will not wait for the marks of its failed items.
+// This invocation will not wait for the marks of its failed items. The first item has had no delay, so the
+// rate alone would promise too much.
 std::optional<Estimate> Schedule::estimate() const {
   const ItemCounts items = counts();
-  return is_halted_ ? std::nullopt : pace_.estimate(items.done + items.running + items.left);
+  const Duration least_gap = limits_.delay / static_cast<Duration::rep>(limits_.max_args);
+  if (is_halted_) return std::nullopt;
+  return pace_.estimate(items.done + items.running + items.left, is_shared_ ? Duration() : least_gap);
 }
 
 Items Schedule::begin_reading_marks() {

@@ -87,8 +87,10 @@ Status add_columns(const ParsedWords& words, EachRequest& request) {
                           std::ispunct(static_cast<unsigned char>(typed->back())) != 0;
   const std::string separator = *typed == "\\t" ? "\t" : typed->substr(is_escaped ? 1 : 0);
   if (separator.empty() || (separator.size() > 1 && decode_utf8(separator).length != separator.size()))
-    return usage_error("--colsep: '" + *typed +
-                       R"(' is not one character or '\t'; klock takes no regular expression)");
+    return usage_error(
+        "--colsep: '" + *typed +
+        R"(' is not one character or '\t'; klock takes no regular expression, so convert the list )"
+        R"(to tabs, as with awk -v OFS='\t' '{$1=$1; print}')");
   if (request.max_args > 1)
     return refuse_together(words, "colsep", "max-args", "a command has the columns of one item");
   if (request.placeholder) return usage_error("--colsep does not go with -I: write {1}, {2} and so on");

@@ -6,6 +6,7 @@
 #include "app/each/processes/invocation_guard.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list.hpp"
+#include "app/items/columns.hpp"
 #include "app/jobs/job_owner.hpp"
 #include "app/marks/emptied_output.hpp"
 #include "app/marks/other_marks.hpp"
@@ -185,6 +186,9 @@ Result<ExitResult> perform_invocation(const EachRequest& request, const Context&
   auto items = list ? split_list(list->view(), request.null, request.changed ? sizeof(FileState) : 0)
                     : Unexpected(list.error());
   if (!items) return record_refused_list(request, context, items.error());
+  if (const auto& separator = request.column_separator)
+    if (const Status distinct = check_identities(*items, *separator); !distinct)
+      return record_refused_list(request, context, distinct.error());
   Batch batch{request, std::move(line), std::move(names), *std::move(items)};
   if (request.dry_run) {
     KLOCK_CHECK(print_item_states(batch, context));

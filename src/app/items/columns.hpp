@@ -18,4 +18,8 @@ std::vector<std::string_view> split_columns(std::string_view item, std::string_v
 Status check_columns(std::span<const std::string_view> columns, std::string_view separator,
                      std::size_t least);
 
+// A row such as "https://host:80;ann@x.org" looks like a URL with a password, which is no part of an item's
+// identity. Errors: bad_input, if one of `items` would lose a separator in that way.
+Status check_identities(std::span<const std::string_view> items, std::string_view separator);
+
 }  // namespace klock

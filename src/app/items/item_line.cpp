@@ -216,7 +216,8 @@ Status ItemLine::check_columns_in_line(std::string_view line) const {
   if (has_placeholder(is_of_whole_item))
     return failure(ErrorKind::usage,
                    "--colsep does not go with {} and its forms, which GNU parallel would split",
-                   R"(write {1}, {2} and so on; in the string of -c, the whole line is "$KLOCK_ITEM")");
+                   R"(write {1}, {2} and so on; in the string of -c, the whole line is "$KLOCK_ITEM"; )"
+                   "if the braces are meant for the command, move it into a script");
   for (const int column : numbers_after_braces(line))
     for (const ItemPart& part : k_item_parts)
       if (const std::string text = column_placeholder(column, part); column < 0 && has_braced(line, text))

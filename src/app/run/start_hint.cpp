@@ -85,6 +85,9 @@ std::string missing_program_hint(const std::string& word, Caller caller) {
            (caller == Caller::each ? "./ before its name" : shell_word("./" + word)) +
            (access(word.c_str(), X_OK) == 0 ? "" : "; " + permission_hint(word));
   if (std::string hint = shell_syntax_hint(word, caller); !hint.empty()) return hint;
+  if (std::getenv(("BASH_FUNC_" + word + "%%").c_str()) != nullptr)
+    return "it is a function of bash: use -c '" + word + (caller == Caller::each ? " \"$@\"'" : " ...'") +
+           " with SHELL=/bin/bash";
   if (word.starts_with('-'))
     return word == "--" ? "leave this -- out" : "options of klock go before the -- and the lock's name";
   const char* const path = std::getenv("PATH");

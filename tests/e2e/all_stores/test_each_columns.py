@@ -53,6 +53,23 @@ def test_a_line_that_does_not_go_with_columns_is_refused_before_any_work(anywher
     assert not jobs(anywhere)
 
 
+@three_kinds
+def test_a_row_is_refused_if_a_column_would_be_taken_for_the_password_of_a_url(anywhere):
+    done = each.run(anywhere, ["a;b", "https://h:80;ann@x.org"], "--colsep", ";", *SHOW)
+    assert (done.status, done.out) == (65, "") and "convert the list to tabs" in done.err and "ann" not in done.err
+    for row in "https://h;ann@x.org", "https://h:80/a;ann@x.org", "https://u:secret@h/a;b", "https://h/a?password=x;b", "ann@x.org;https://h:80":
+        assert each.run(anywhere, [row], "--colsep", ";", *SHOW).out == "<{}><{}>".format(*row.split(";"))
+    for row in "https://h:80\tann@x.org", "https://h:80\tbob@x.org":
+        assert each.run(anywhere, [row], "--colsep", r"\t", *SHOW).out == "<{}><{}>".format(*row.split("\t"))
+
+
+def test_a_function_of_bash_fails_with_the_string_that_passes_its_columns(on_local):
+    env = {"BASH_FUNC_load%%": '() { printf "<%s>" "$@"; }', "SHELL": "/bin/bash"}
+    done = each.run(on_local, ["a,b"], "--colsep", ",", "load", env=env)
+    assert done.status != 0 and "use -c 'load \"$@\"'" in done.err
+    assert each.run(on_local, ["a,b"], "--colsep", ",", "-c", 'load "$@"', env=env).out == "<a><b>"
+
+
 @pytest.mark.every_case
 @pytest.mark.parametrize("typed, separator", [(r"\|", "|"), ("|", "|"), ("\t", "\t"), (" ", " "), (r"\\", "\\"), ("\u00a6", "\u00a6")])
 def test_the_separator_is_one_character_with_or_without_a_backslash(on_local, typed, separator):

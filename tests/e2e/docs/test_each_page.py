@@ -33,12 +33,12 @@ def effects(kitchen, line, folder):
         (folder / item).write_bytes(gzip.compress(item.encode() + b"\n"))
     (folder / "list").write_text("".join(item + ("\0" if " -0 " in line else "\n") for item in items))
     kitchen.log.write_text("")
-    status = kitchen.shell(f"cd {folder}; {line}").status
+    status = kitchen.run("bash", "-c", f'shell_function() {{ load "$@"; }}; export -f shell_function; cd {folder}; {line}').status
     return status == 0, sorted(kitchen.logged()), {path.relative_to(folder) for path in folder.rglob("*") if path.name != "log"}
 
 
 def test_the_table_has_all_its_rows():
-    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.* \| `.*klock each", TEXT, re.M)) == 10
+    assert len(EQUIVALENTS) == len(re.findall(r"^\| `.* \| `.*klock each", TEXT, re.M)) == 11
 
 
 @pytest.mark.parametrize("theirs, ours", EQUIVALENTS)

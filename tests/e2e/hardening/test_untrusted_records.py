@@ -35,7 +35,8 @@ def replaced(details, field, value):
 @pytest.fixture
 def written(store, request):
     """(store, written(field, value), which changes what is written about the hold of `n`)."""
-    store.hold("n", "-m", "why", "--ttl", "60s")
+    # A record without a readable id cannot tell its holder of a forced release, so the holder would take the lock back.
+    store.hold("n", "-m", "why", "--ttl", "60s", "--on-gone", "lost")
     if store.url.startswith("local:"):
         (path,) = request.getfixturevalue("local_directory").glob("*n.lock")
         details = path.read_bytes().split(b"\0")[0].decode()

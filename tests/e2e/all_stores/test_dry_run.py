@@ -159,11 +159,12 @@ def test_a_nested_run_names_the_source_of_its_store(on_local, redis):
 def test_an_outage(host):
     away = "--url unix:///var/lib/none --store-timeout 0.2 --if-unavailable"
     host.root.hold("held")
-    for line, result in (("fail n", 69), ("wait -n n", 69), ("run held", "run"), ("run --once k n", 69), ("local n", "run"),
+    for line, result in (("fail n", 69), ("run held", "run"), ("run --once k n", 69), ("local n", "run"),
                          ("local -n held", "give_up")):
         assert compare(host.root, f"{away} {line}") == result
-    report = dry(host.root, f"{away} wait n")
-    assert (report["result"], report["locks"][0]["state"]) == ("wait", None)
+    for line in "wait n", "wait -n n":
+        report = dry(host.root, f"{away} {line}")
+        assert (report["result"], report["locks"][0]["state"]) == ("wait", None)
     assert [compare(host.root, f"{away} {how} f", "flock") for how in ("fail", "local", "run")] == [69, "run", "run"]
 
 

@@ -47,6 +47,7 @@ def test_a_line_of_the_table_does_what_xargs_or_parallel_does(kitchen, tmp_path,
     kitchen.logs("load", 'test "$1" != in/bad,2.gz')
     kitchen.logs("convert", 'touch "$2"')
     kitchen.program("psql", f"cat >>{kitchen.log}")
+    kitchen.program("klock", f'#!/bin/bash\nexec {kitchen.klock.path} "$@"')  # dash would drop the exported function
     expected = effects(kitchen, theirs, tmp_path / "theirs")
     assert effects(kitchen, ours, tmp_path / "ours") == expected and expected != effects(kitchen, "true", tmp_path / "nothing")
 

@@ -165,6 +165,12 @@ Status check_work(const EachRequest& request, const Context& context, const Lock
   return check_earlier_number(context);
 }
 
+Result<ItemTexts> items_of_list(std::string_view list, const EachRequest& request) {
+  KLOCK_TRY(items, split_list(list, request.null, request.changed ? sizeof(FileState) : 0));
+  if (request.column_separator) KLOCK_CHECK(check_identities(items, *request.column_separator));
+  return items;
+}
+
 Result<ExitResult> perform_invocation(const EachRequest& request, const Context& context) {
   KLOCK_TRY(line, ItemLine::parse(request, users_shell()));
   if (const Capabilities& store = context.store->capabilities(); store.no_shared)
@@ -183,12 +189,8 @@ Result<ExitResult> perform_invocation(const EachRequest& request, const Context&
     if (speaks_to_terminal(context.say))
       context.say.tell(about(request.name, "still reading the list", {}, "no item starts before its end"));
   });
-  auto items = list ? split_list(list->view(), request.null, request.changed ? sizeof(FileState) : 0)
-                    : Unexpected(list.error());
+  auto items = list ? items_of_list(list->view(), request) : Unexpected(list.error());
   if (!items) return record_refused_list(request, context, items.error());
-  if (const auto& separator = request.column_separator)
-    if (const Status distinct = check_identities(*items, *separator); !distinct)
-      return record_refused_list(request, context, distinct.error());
   Batch batch{request, std::move(line), std::move(names), *std::move(items)};
   if (request.dry_run) {
     KLOCK_CHECK(print_item_states(batch, context));

@@ -42,6 +42,14 @@ Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::strin
   return usage_error("--" + std::string(name) + ": " + a_duration().refusal(*text));
 }
 
+Result<std::size_t> number_in_range(const std::string& option, const std::string& text, std::size_t least,
+                                    std::size_t most) {
+  if (const auto number = to_number<std::size_t>(text); number && *number >= least && *number <= most)
+    return *number;
+  return usage_error(option + ": '" + text + "' is not a number from " + std::to_string(least) + " to " +
+                     std::to_string(most));
+}
+
 RawValues flags_of(const ParsedWords& words) {
   RawValues flags;
   for (const GivenOption& given : words.options) {
@@ -127,11 +135,9 @@ Status add_mode(const ParsedWords& words, LockRequest& request) {
   if (is_given(words, "shared")) request.mode = Mode::shared;
   const auto slots = value_of(words, "slots");
   if (!slots) return {};
-  const auto count = to_number<std::size_t>(*slots);
-  if (!count || *count == 0 || *count > k_most_slots)
-    return usage_error("--slots: '" + *slots + "' is not a number from 1 to " + std::to_string(k_most_slots));
+  KLOCK_TRY(count, number_in_range("--slots", *slots, 1, k_most_slots));
   request.mode = Mode::slots;
-  request.slots = *count;
+  request.slots = count;
   return {};
 }
 

@@ -23,6 +23,10 @@ std::optional<std::string> value_of(const ParsedWords& words, std::string_view n
 // Returns nullopt if the option was not given. Errors: usage, if the value is not a duration.
 Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::string_view name);
 
+// Reads `text`, the value of the option that is written as `option`. Errors: usage.
+Result<std::size_t> number_in_range(const std::string& option, const std::string& text, std::size_t least,
+                                    std::size_t most);
+
 // The given options that are settings, in the form that load_settings() takes. If both -q and -v are given,
 // the later one wins. -w always wins over -n.
 RawValues flags_of(const ParsedWords& words);

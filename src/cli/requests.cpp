@@ -73,10 +73,8 @@ Status add_line_options(const ParsedWords& words, EachRequest& request) {
     return usage_error("-n takes no value, so " + request.name +
                        " would be the batch's name; write --max-args " + request.name +
                        ", and give the batch a name");
-  const std::string most = value_of(words, "max-args").value_or("1");
-  request.max_args = to_number<std::size_t>(most).value_or(0);
-  if (request.max_args == 0 || request.max_args > k_most_args)
-    return usage_error("--max-args: '" + most + "' is not a number from 1 to " + std::to_string(k_most_args));
+  KLOCK_TRY(most, number_in_range("--max-args", value_of(words, "max-args").value_or("1"), 1, k_most_args));
+  request.max_args = most;
   return {};
 }
 
@@ -99,11 +97,8 @@ Status add_columns(const ParsedWords& words, EachRequest& request) {
 }
 
 Status add_retries_and_delay(const ParsedWords& words, EachRequest& request) {
-  const std::string most = value_of(words, "retries").value_or("0");
-  request.retries = to_number<std::size_t>(most).value_or(SIZE_MAX);
-  if (request.retries > k_most_retries)
-    return usage_error("--retries: '" + most + "' is not a number from 0 to " +
-                       std::to_string(k_most_retries));
+  KLOCK_TRY(most, number_in_range("--retries", value_of(words, "retries").value_or("0"), 0, k_most_retries));
+  request.retries = most;
   KLOCK_TRY(retry_delay, duration_of(words, "retry-delay"));
   if (retry_delay && !is_given(words, "retries")) return usage_error("--retry-delay needs --retries");
   request.retry_delay = retry_delay.value_or(request.retry_delay);
@@ -128,11 +123,9 @@ Status add_item_options(const ParsedWords& words, EachRequest& request) {
   if (const GivenOption* const jobs = find_given(words, {}, 'j');
       jobs != nullptr && (procs == nullptr || jobs > procs))
     procs = jobs;
-  const std::string parallel = procs != nullptr ? procs->value : "1";
-  request.parallel = to_number<std::size_t>(parallel).value_or(0);
-  if (request.parallel == 0 || request.parallel > k_most_parallel)
-    return usage_error(procs->written() + ": '" + parallel + "' is not a number from 1 to " +
-                       std::to_string(k_most_parallel));
+  if (procs == nullptr) return {};
+  KLOCK_TRY(parallel, number_in_range(procs->written(), procs->value, 1, k_most_parallel));
+  request.parallel = parallel;
   return {};
 }
 

@@ -72,8 +72,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"retry", "retries"},
     {"retry, retries, retry-delay", "unless",
      "klock waits for a busy lock by default; to repeat a failed job, start it every few minutes with "
-     "--once: "
-     "see \"Retry and catch up\" in 'man klock-cookbook'"},
+     "--once: see \"Retry and catch up\" in 'man klock-cookbook'"},
     {"timeout, t", "max-hold", "--wait limits the wait for the lock, --max-hold the time of the command"},
     {"timeout, t, W, try, lock-timeout, wait-timeout, max-wait, semaphoretimeout, semaphore-timeout, st",
      "wait"},

@@ -277,13 +277,13 @@ Status ItemLine::check(std::string_view item) const {
     for (const Placeholder& one : word.placeholders) {
       const std::size_t argument = meanings_[one.kind].argument;
       least = std::max(least, argument + 1);
+      if (one.quoting != Quoting::unknown && !one.may_begin_option) continue;
       // Without quotes, an empty column would vanish, and the next would take its place.
       if (argument >= arguments.size() ||
           (!arguments[argument].empty() && is_plain_text(arguments[argument])))
         continue;
       const std::string part = text_of(one, arguments);
-      is_unsafe |= one.quoting == Quoting::unknown ||
-                   (one.may_begin_option && (part.empty() || part.starts_with('-')));
+      is_unsafe |= one.quoting == Quoting::unknown || part.empty() || part.starts_with('-');
     }
   });
   if (separator_) KLOCK_CHECK(check_columns(all, *separator_, least));

@@ -8,6 +8,7 @@
 #include "config/values/duration.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/lease_times.hpp"
+#include "output/display_width.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
 #include "proc/procfs.hpp"
@@ -126,7 +127,8 @@ int doctor(const DoctorRequest& request) {
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);
   for (Finding& finding : *findings) finding.remedy = context->completed_hint(finding.remedy);
-  const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);
+  const std::string text =
+      request.json ? findings_json(*findings) : findings_text(*findings, width_if_terminal(STDOUT_FILENO));
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "doctor", {}, written.error());
   return status_of(*findings);

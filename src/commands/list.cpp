@@ -3,6 +3,7 @@
 #include "app/context.hpp"
 #include "app/jobs/lock_pattern.hpp"
 #include "commands/commands.hpp"
+#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
@@ -58,7 +59,8 @@ int list(const ListRequest& request) {
     for (const LockState& state : *states)
       text += terminal_safe(first_bytes(state.lock.name, k_longest_shown)) + "\n";
   else
-    text = request.json ? status_json(*states, context->store->describe()) : list_text(*states);
+    text = request.json ? status_json(*states, context->store->describe())
+                        : list_text(*states, width_if_terminal(STDOUT_FILENO));
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "list", {}, written.error());
   return k_exit_ok;

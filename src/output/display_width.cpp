@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "output/display_width.hpp"
 
+#include "util/text/split.hpp"
 #include "util/text/unicode.hpp"
 
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -38,6 +40,10 @@ ScreenSize terminal_size(int fd, ScreenSize otherwise) {
   return {size.ws_col > 0 ? size.ws_col : otherwise.width, size.ws_row > 0 ? size.ws_row : otherwise.height};
 }
 
+std::size_t width_if_terminal(int fd) {
+  return isatty(fd) == 1 ? terminal_size(fd).width : 0;
+}
+
 std::size_t display_width(std::string_view text) {
   return extent_of(text, std::string_view::npos).columns;
 }
@@ -52,6 +58,16 @@ std::string fit_to_width(std::string_view text, std::size_t width) {
   std::string fitted(text.substr(0, extent.bytes));
   fitted.append(end).append(width - extent.columns - end.size(), ' ');
   return fitted;
+}
+
+std::vector<std::string> wrapped(std::string_view text, std::size_t width) {
+  std::vector<std::string> lines;
+  for (const std::string& word : split_at(text, ' '))
+    if (!lines.empty() && display_width(lines.back()) + display_width(word) < width)
+      lines.back() += ' ' + word;
+    else
+      lines.push_back(word);
+  return lines;
 }
 
 }  // namespace klock

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace klock {
 
@@ -15,6 +16,8 @@ struct ScreenSize {
 };
 // The size of the terminal on `fd`. A number that is unknown, as without a terminal, is that of `otherwise`.
 ScreenSize terminal_size(int fd, ScreenSize otherwise = {});
+// The width of the terminal on `fd`; 0: there is none.
+std::size_t width_if_terminal(int fd);
 
 // The number of columns that `text` takes. A wide East Asian character or an emoji takes two columns, and a
 // combining mark takes none.
@@ -23,5 +26,8 @@ std::size_t display_width(std::string_view text);
 // Makes `text` exactly `width` columns wide: pads it with blanks, or cuts it between two characters. A cut
 // text ends in ".." if `width` is more than 2.
 std::string fit_to_width(std::string_view text, std::size_t width);
+
+// Breaks `text` at spaces into lines of at most `width` columns. A longer word gets a line of its own.
+std::vector<std::string> wrapped(std::string_view text, std::size_t width);
 
 }  // namespace klock

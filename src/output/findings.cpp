@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "output/findings.hpp"
 
+#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/json.hpp"
+#include "util/text/join.hpp"
 
 #include <algorithm>
 
@@ -37,15 +39,20 @@ std::string severity_column(Severity severity) {
 
 }  // namespace
 
-std::string findings_text(const std::vector<Finding>& findings) {
+std::string findings_text(const std::vector<Finding>& findings, std::size_t width) {
+  constexpr std::size_t k_narrowest_text = 30;
   std::size_t widest = 0;
   for (const Finding& finding : findings) widest = std::max(widest, finding.subject.size());
   std::string text;
   for (const Finding& finding : findings) {
-    text +=
-        severity_column(finding.severity) + in_column(finding.subject, widest) + escape_text(finding.what);
-    if (!finding.remedy.text.empty()) text += "; remedy: " + escape_text(finding.remedy.text);
-    text += '\n';
+    const std::string head = severity_column(finding.severity) + in_column(finding.subject, widest);
+    const std::string next_line = '\n' + std::string(head.size(), ' ');
+    std::vector<std::string> parts{escape_text(finding.what)};
+    if (!finding.remedy.text.empty()) parts.push_back("remedy: " + escape_text(finding.remedy.text));
+    const bool wraps = width >= head.size() + k_narrowest_text;
+    for (std::string& part : parts)
+      if (wraps) part = join(wrapped(part, width - head.size()), next_line);
+    text += head + join(parts, wraps ? next_line : "; ") + '\n';
   }
   return text;
 }

@@ -9,8 +9,9 @@
 
 namespace klock {
 
-// One line for each finding, in aligned columns. Text that may come from a server is escaped.
-std::string findings_text(const std::vector<Finding>& findings);
+// One line for each finding, in aligned columns. Text that may come from a server is escaped. Unless
+// `width` is 0, the lines are wrapped to it, and a remedy begins a new line.
+std::string findings_text(const std::vector<Finding>& findings, std::size_t width = 0);
 
 // The documented JSON array of `klock doctor --json` (see klock-json(5)), ending in a newline. Invalid
 // UTF-8 is replaced.

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "output/human_time.hpp"
 
+#include "util/text/number.hpp"
+#include "util/text/wall_time.hpp"
+
 #include <algorithm>
 #include <array>
 #include <cstdio>
@@ -27,6 +30,17 @@ std::string human_duration(std::chrono::milliseconds value) {
   if (s < 3600) return two_units(s / 60, "m", s % 60, "s");
   if (s < 86400) return two_units(s / 3600, "h", s / 60 % 60, "m");
   return two_units(s / 86400, "d", s / 3600 % 24, "h");
+}
+
+std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
+  const std::string time = local_time(wall_ms);
+  if (time.empty()) return "-";
+  std::string date = time.substr(0, 10);
+  if (local_time(now_ms).starts_with(date)) return "today" + time.substr(10, 6);
+  if (Milliseconds(now_ms - wall_ms) > std::chrono::days(180)) return date;
+  const std::string months = "JanFebMarAprMayJunJulAugSepOctNovDec";
+  return months.substr(3 * (leading_number<std::size_t>(time.substr(5)) - 1), 3) + " " +
+         std::to_string(leading_number<int>(time.substr(8))) + time.substr(10, 6);
 }
 
 }  // namespace klock

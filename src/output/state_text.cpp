@@ -67,7 +67,7 @@ std::string waiter_line(const Waiter& waiter, std::size_t place) {
   return line + "\n";
 }
 
-TableRow list_row(const LockState& state) {
+TableRow list_row(const LockState& state, bool is_brief) {
   TableRow row{escape_text(state.lock.name),        occupancy_name(state.occupancy), "-", "-", "-",
                std::to_string(state.waiters.size())};
   if (state.holders.empty()) return row;
@@ -77,11 +77,18 @@ TableRow list_row(const LockState& state) {
   if (state.occupancy == Occupancy::held) {
     row[2] = first.foreign ? describe_client(first) : describe_process(first.who);
     if (state.holders.size() > 1) row[2] += " +" + std::to_string(state.holders.size() - 1);
-    if (first.since_wall_ms > 0) row[3] = local_time(first.since_wall_ms);
+    if (first.since_wall_ms > 0)
+      row[3] = is_brief ? day_and_time(first.since_wall_ms, wall_ms()) : local_time(first.since_wall_ms);
     if (row[3].empty()) row[3] = "-";
   }
   row[4] = first.expires_in ? human_duration(*first.expires_in) : "no expiry";
   return row;
+}
+
+std::vector<TableRow> list_rows(const std::vector<LockState>& states, bool is_brief) {
+  std::vector<TableRow> rows{{"NAME", "STATE", "HOLDER", "SINCE", "LEFT", "WAITERS"}};
+  for (const LockState& state : states) rows.push_back(list_row(state, is_brief));
+  return rows;
 }
 
 }  // namespace
@@ -107,11 +114,16 @@ std::string status_text(const std::vector<LockState>& states, const std::string&
   return text;
 }
 
-std::string list_text(const std::vector<LockState>& states) {
+std::string list_text(const std::vector<LockState>& states, std::size_t width) {
+  constexpr std::size_t k_holder_column = 2, k_narrowest_holder = 12;
   if (states.empty()) return {};
-  std::vector<TableRow> rows{{"NAME", "STATE", "HOLDER", "SINCE", "LEFT", "WAITERS"}};
-  for (const LockState& state : states) rows.push_back(list_row(state));
-  return join(aligned(rows), "\n") + "\n";
+  std::vector<TableRow> rows = list_rows(states, false);
+  const auto excess = [&](std::size_t gap) {
+    return width == 0 ? 0 : std::max(table_width(rows, gap), width) - width;
+  };
+  if (excess(2) > 0) rows = list_rows(states, true);
+  narrow_column(rows, k_holder_column, excess(1), k_narrowest_holder);
+  return join(aligned(rows, excess(2) > 0 ? 1 : 2), "\n") + "\n";
 }
 
 }  // namespace klock

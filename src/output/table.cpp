@@ -4,6 +4,7 @@
 #include "output/display_width.hpp"
 
 #include <algorithm>
+#include <numeric>
 
 namespace klock {
 
@@ -12,6 +13,17 @@ std::vector<std::size_t> column_widths(const std::vector<TableRow>& rows) {
   for (const TableRow& row : rows)
     for (std::size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], display_width(row[i]));
   return widths;
+}
+
+std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
+  const std::vector<std::size_t> widths = column_widths(rows);
+  return std::reduce(widths.begin(), widths.end(), gap * (widths.size() - 1));
+}
+
+void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t excess, std::size_t least) {
+  std::size_t width = column_widths(rows)[column];
+  width -= std::min(excess, width - std::min(width, least));
+  for (TableRow& row : rows) row[column] = fit_to_width(row[column], width);
 }
 
 std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap) {

@@ -12,6 +12,11 @@ using TableRow = std::vector<std::string>;
 // The display width of the widest cell in each column.
 std::vector<std::size_t> column_widths(const std::vector<TableRow>& rows);
 
+// The width of the lines of aligned(). Precondition: there is a row.
+std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap);
+// Cuts the cells of `column`, so that it gets up to `excess` narrower, but no narrower than `least`.
+void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t excess, std::size_t least);
+
 // Returns one line for each row, without a newline. `gap` is the least number of blanks between two cells.
 // All rows have the same number of cells.
 std::vector<std::string> aligned(const std::vector<TableRow>& rows, std::size_t gap = 2);

@@ -1,18 +1,15 @@
 // SPDX-License-Identifier: MIT
 // The output of `klock jobs` for people; see output/jobs/jobs.hpp.
-#include "output/display_width.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "output/jobs/batch_text.hpp"
 #include "output/jobs/jobs.hpp"
 #include "output/message.hpp"
 #include "output/table.hpp"
-#include "util/text/number.hpp"
 #include "util/text/split.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
-#include <numeric>
 
 namespace klock {
 namespace {
@@ -21,18 +18,6 @@ constexpr std::size_t k_usual_columns = 80;
 constexpr std::size_t k_host_column = 3;
 constexpr std::size_t k_took_column = 4;
 constexpr std::size_t k_result_column = 5;
-
-// "today 03:00", "Jan 2 06:00", or only the date after half a year, as in ls(1).
-std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
-  const std::string time = local_time(wall_ms);
-  if (time.empty()) return "-";
-  std::string date = time.substr(0, 10);
-  if (local_time(now_ms).starts_with(date)) return "today" + time.substr(10, 6);
-  if (Milliseconds(now_ms - wall_ms) > std::chrono::days(180)) return date;
-  const std::string months = "JanFebMarAprMayJunJulAugSepOctNovDec";
-  return months.substr(3 * (leading_number<std::size_t>(time.substr(5)) - 1), 3) + " " +
-         std::to_string(leading_number<int>(time.substr(8))) + time.substr(10, 6);
-}
 
 std::string last_success_of(const JobStatus& job) {
   if (!job.last_success_ms) return "never";
@@ -119,11 +104,6 @@ std::string failed_items_of(const BatchStatus& batch) {
   return batch.failures.empty() ? text : text + ", the last " + failure_line(batch.failures.front());
 }
 
-std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
-  const std::vector<std::size_t> widths = column_widths(rows);
-  return std::reduce(widths.begin(), widths.end(), gap * (widths.size() - 1));
-}
-
 // `added` is the number of columns that have been added to those of job_row(), before the host.
 void narrow_to(std::size_t width, std::vector<TableRow>& rows, std::size_t added) {
   const auto excess = [&] { return std::max(table_width(rows, 1), width) - width; };
@@ -131,9 +111,7 @@ void narrow_to(std::size_t width, std::vector<TableRow>& rows, std::size_t added
     if (excess() > 0)
       for (TableRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
   const std::size_t host = k_host_column + added;
-  std::size_t longest = column_widths(rows)[host];
-  longest -= std::min(excess(), longest - rows.front()[host].size());
-  for (TableRow& row : rows) row[host] = fit_to_width(row[host], longest);
+  narrow_column(rows, host, excess(), rows.front()[host].size());
 }
 
 }  // namespace

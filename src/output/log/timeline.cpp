@@ -17,8 +17,8 @@ namespace {
 constexpr std::size_t k_narrowest = 40;
 constexpr std::size_t k_widest_label = 36;
 constexpr char k_legend[] =
-    ". waits  = holds  | released  X forced, lost or expired  t timed out  g gave up  s skipped\n"
-    "d went on without the store  ? end unknown  > goes on\n";
+    ". waits  = holds  | released  X forced, lost or expired  t timed out\n"
+    "g gave up  s skipped  d went on without the store  ? end unknown  > goes on\n";
 
 // One line of the chart: a claim's wait, its hold, and how the claim ended.
 struct Span {

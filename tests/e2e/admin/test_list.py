@@ -14,6 +14,14 @@ def test_nothing_to_show_is_0_and_silent(every_store):
     assert json.loads(every_store.run("list", "--json").out) == []
 
 
+def test_list_the_timeline_and_the_doctor_fit_a_terminal_of_80_columns(on_redis):
+    on_redis.hold("import:orders-of-december")
+    for words in ["list"], ["log", "--timeline"], ["doctor"]:
+        shown = pexpect.run(" ".join([on_redis.path, *words]), env=on_redis.env, dimensions=(24, 80), encoding="utf-8")
+        assert 50 < max(map(len, shown.splitlines())) <= 80, shown
+    assert len(on_redis.run("list").out.splitlines()[0]) > 80, "a pipe gets all of each column"
+
+
 def test_shows_what_is_held_sorted_by_name(every_store):
     holders = [every_store.hold(name) for name in ("b", "a", "c:d")]
     every_store.queue("a", 1)

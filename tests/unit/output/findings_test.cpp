@@ -20,6 +20,17 @@ TEST(Findings, TextInColumns) {
   EXPECT_EQ(findings_text({}), "");
 }
 
+TEST(Findings, AreWrappedToATerminalUnlessItIsTooNarrow) {
+  const std::vector<Finding> findings{{Severity::warning, "role",
+                                       "a restart of this server would lose all of its locks",
+                                       "set appendonly yes"}};
+  EXPECT_EQ(findings_text(findings, 45),
+            "WARNING  role  a restart of this server would\n"
+            "               lose all of its locks\n"
+            "               remedy: set appendonly yes\n");
+  EXPECT_EQ(findings_text(findings, 44), findings_text(findings));
+}
+
 TEST(Findings, ForeignTextIsEscaped) {
   const std::vector<Finding> findings{{Severity::ok, "server", "\x1b]0;x\n\xff", "\r"}};
   EXPECT_EQ(findings_text(findings), "OK       server  \\x1B]0;x\\x0A\\xFF; remedy: \\x0D\n");

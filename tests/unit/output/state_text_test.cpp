@@ -174,6 +174,16 @@ TEST_F(StateText, ListIsAligned) {
       << "four columns wide";
 }
 
+TEST_F(StateText, ListFitsATerminalAndKeepsNamesWhole) {
+  held.lock.name = "nightly-import";
+  held.holders[0].who.host = "ip-10-20-30-40.eu-central-1.compute.internal";
+  EXPECT_EQ(list_text({held}, 200), list_text({held}));
+  const std::string text = list_text({held}, 80);
+  EXPECT_EQ(text.find('\n'), 80U);
+  EXPECT_NE(text.find("nightly-import held  root@ip-10-20-30-40."), std::string::npos) << text;
+  EXPECT_NE(list_text({held}, 20).find("nightly-import held  root@ip-10.. "), std::string::npos);
+}
+
 TEST_F(StateText, OfSeveralServersTellsHowManyHaveIt) {
   EXPECT_EQ(status_text({held}, "redis://h").find("servers"), std::string::npos);
   EXPECT_FALSE(parsed({held})[0].contains("servers"));

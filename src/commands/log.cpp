@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock log`: prints the logged events of locks, as text, JSON or a timeline, and can follow the log.
 #include "app/context.hpp"
+#include "app/jobs/job_owner.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "commands/commands.hpp"
 #include "lease/name.hpp"
@@ -138,6 +139,7 @@ int log(const LogRequest& request) {
   const auto context = open_context(request.flags, "log");
   if (!context) return report_failure(request.flags, {}, context.error());
   allow_stale_reads(*context, {});
+  tell_of_other_owner(*context, request.pattern, "a separate log");
   if (const auto shown = Log(request, *context).show(); !shown) return context->fail({}, shown.error());
   return k_exit_ok;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // `klock stats`: prints the statistics of each group, or with --expect checks for a recent success.
 #include "app/context.hpp"
+#include "app/jobs/job_owner.hpp"
 #include "commands/commands.hpp"
 #include "lease/name.hpp"
 #include "output/statistics/statistics.hpp"
@@ -72,6 +73,7 @@ int stats(const StatsRequest& request) {
   const std::string store = context->store->describe();
   const KeptConnection connection(*context->store);
   allow_stale_reads(*context, {});
+  tell_of_other_owner(*context, request.pattern, "separate statistics");
   auto groups = context->store->history().statistics(context->deadline(), {});
   if (!groups) return context->fail({}, groups.error());
   const auto found = std::ranges::find(*groups, k_other_group, &GroupStatistics::group);

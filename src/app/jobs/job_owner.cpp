@@ -25,26 +25,43 @@ bool has_worked_on(const Context& context, const std::string& job, const LockNam
   return reports && !(reports->front().text.empty() && reports->back().text.empty());
 }
 
+bool is_root_in_default_store(const Context& context) {
+  return geteuid() == 0 && context.store->facets().host != nullptr;
+}
+
+// A user who has worked on the job, unless root has.
+std::optional<uid_t> other_owner(const Context& context, const std::string& job, const LockName& lock) {
+  if (has_worked_on(context, job, lock)) return std::nullopt;
+  const UserContexts users(context, [&](const std::string& name) { return name == job; });
+  for (const Context& user : users.others())
+    if (has_worked_on(user, job, lock)) return user.other_user;
+  return std::nullopt;
+}
+
 }  // namespace
 
 Status check_job_owner(const Context& context, const LockRequest& request, const std::string& job,
                        const LockName& lock, const std::optional<Once>& once) {
-  if (geteuid() != 0 || context.store->facets().host == nullptr) return {};
+  if (!is_root_in_default_store(context)) return {};
   // Work that is skipped anyway spares the reading of all records.
   if (once && find_mark(*context.store, lock, *once, context.deadline()).value_or(std::nullopt)) return {};
-  if (has_worked_on(context, job, lock)) return {};
-  const UserContexts users(context, [&](const std::string& name) { return name == job; });
+  const auto owner = other_owner(context, job, lock);
   tell_of_missing(context, request.name, false);
-  for (const Context& user : users.others()) {
-    if (!has_worked_on(user, job, lock)) continue;
-    const std::string options = job == lock.name ? "" : "--job " + shell_word(job) + ' ';
-    return failure(ErrorKind::refused,
-                   "this is a job of the user " + user_name(*user.other_user) +
-                       ", who would not see root's marks and so repeat the work",
-                   run_as_user_hint(*user.other_user) + ", or make the name root's own by one plain run: " +
-                       context.command("run", options + lock_arguments(request.name, request.key) + " true"));
-  }
-  return {};
+  if (!owner) return {};
+  const std::string options = job == lock.name ? "" : "--job " + shell_word(job) + ' ';
+  return failure(ErrorKind::refused,
+                 "this is a job of the user " + user_name(*owner) +
+                     ", who would not see root's marks and so repeat the work",
+                 run_as_user_hint(*owner) + ", or make the name root's own by one plain run: " +
+                     context.command("run", options + lock_arguments(request.name, request.key) + " true"));
+}
+
+void tell_of_other_owner(const Context& context, const std::string& name, const std::string& records) {
+  const auto lock = make_lock_name(context.settings.prefix.value, name, {});
+  if (!lock || !is_root_in_default_store(context)) return;
+  if (const auto owner = other_owner(context, lock->name, *lock))
+    context.tell(name, "this is a job of the user " + user_name(*owner) + ", who has " + records,
+                 run_as_user_hint(*owner));
 }
 
 }  // namespace klock

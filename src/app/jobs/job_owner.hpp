@@ -13,4 +13,8 @@ namespace klock {
 Status check_job_owner(const Context& context, const LockRequest& request, const std::string& job,
                        const LockName& lock, const std::optional<Once>& once = {});
 
+// Says so if root looks for `name` in its own log or statistics, but only another user has run that job.
+// `records` says what that user has, as in "a separate log". Blocks likewise.
+void tell_of_other_owner(const Context& context, const std::string& name, const std::string& records);
+
 }  // namespace klock

@@ -56,6 +56,17 @@ def test_user_selects_one_user_and_only_root_may_select_another(host, root, ann)
     does(root, "jobs", "--user", "nobody", "--url", "local:/var/lib/work/locks", status=64)
 
 
+@pytest.mark.parametrize("subcommand", ["log", "stats"])
+@pytest.mark.every_case
+def test_roots_log_and_statistics_name_the_user_of_a_job_that_root_has_not_run(root, ann, subcommand):
+    for name in "backup", "own":
+        does(ann, "run", name, "true")
+    does(root, "pause", "backup", "--for", "1h")
+    told = root.run(subcommand, "backup")
+    assert told.status == 0 and "this is a job of the user nobody" in told.err and "sudo -u nobody" in told.err
+    assert [user.run(subcommand, *words).err for user, *words in ([root], [root, "own"], [root, "*"], [ann, "backup"])] == [""] * 4
+
+
 def test_a_name_in_a_check_means_roots_own_job(root, ann):
     does(ann, "run", "--expect", "1h", "backup", "true")
     for words in ["backup"], ["backup", "*"]:

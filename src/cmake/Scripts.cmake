@@ -46,7 +46,7 @@ function(klock_append_lua)
   set(unread "${unread}" PARENT_SCOPE)
 endfunction()
 
-# Sets `lua` to the whole text of the script that klock_script() has parsed.
+# Sets `lua` to the whole text of the script that klock_script() has parsed, and `lua_of_many` to its form for many calls.
 function(klock_assemble_lua)
   set(position 1)
   foreach(name IN LISTS its_ARGUMENTS)
@@ -56,6 +56,10 @@ function(klock_assemble_lua)
   set(unread ${its_ARGUMENTS} ${its_LIST})
   list(TRANSFORM unread PREPEND Arg.)
 
+  set(lua "")
+  list(POP_FRONT its_BASE first_part)
+  klock_append_lua(${first_part})
+  set(head "${lua}")
   set(lua "")
   klock_append_lua(${its_BASE})
   if(its_FAST_PATH)
@@ -75,26 +79,45 @@ function(klock_assemble_lua)
   if(unread)
     message(FATAL_ERROR "the script ${script} never reads ${unread}")
   endif()
-  string(REGEX REPLACE "\n[ \t\n]+" "\n" lua "${lua}")
+  set(body "${lua}")
+  set(lua "${head}local function call_script(KEYS, ARGV)\n${body}end\n")
+  set(Arg.all ARGV)
+  klock_append_lua(many)
+  string(REGEX REPLACE "\n[ \t\n]+" "\n" lua_of_many "${lua}")
+  string(REGEX REPLACE "\n[ \t\n]+" "\n" lua "${head}${body}")
   set(lua "${lua}" PARENT_SCOPE)
+  set(lua_of_many "${lua_of_many}" PARENT_SCOPE)
 endfunction()
 
-# klock_script(SCRIPT TYPE [BASE PART...] [FAST_PATH PART] [LIBRARY PART...] [REPLY_BY FUNCTION] [ARGUMENTS NAME...] [LIST NAME])
+# Appends the constant k_NAME to the caller's `scripts_code`. `many` is its Script::many.
+function(klock_define_script name lua many)
+  string(SHA1 sha "${lua}")  # for EVALSHA, so that klock need not compute it at each start
+  string(APPEND scripts_code "inline constexpr char k_${name}_text[] = R\"lua(${lua})lua\";\n"
+                             "inline constexpr Script k_${name}{\"${sha}\", k_${name}_text, ${many}};\n")
+  set(scripts_code "${scripts_code}" PARENT_SCOPE)
+endfunction()
+
+# klock_script(SCRIPT TYPE [BASE PART...] [FAST_PATH PART] [LIBRARY PART...] [REPLY_BY FUNCTION] [MANY] [ARGUMENTS NAME...]
+#              [LIST NAME])
 # Declares a script that consists of the parts in this order, and then of SCRIPT.lua.
 #   FAST_PATH  either returns the script's reply, or goes on to the other parts with `break`.
 #   REPLY_BY   is a Lua function that makes the reply from what SCRIPT.lua returns.
+#   MANY       adds a second script that makes many calls of this one (many.lua). It runs the first BASE part only once.
 #   ARGUMENTS  are strings. Each is Arg.NAME in Lua, and a member of scripts::TYPE in C++.
 #   LIST       is a last argument with any number of strings, which SCRIPT.lua gets as a table.
 function(klock_script script type)
-  cmake_parse_arguments(PARSE_ARGV 2 its "" "FAST_PATH;REPLY_BY;LIST" "BASE;LIBRARY;ARGUMENTS")
+  cmake_parse_arguments(PARSE_ARGV 2 its MANY "FAST_PATH;REPLY_BY;LIST" "BASE;LIBRARY;ARGUMENTS")
   if(its_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "the declaration of ${script} has unknown words: ${its_UNPARSED_ARGUMENTS}")
   endif()
   klock_assemble_lua()
-  string(SHA1 sha "${lua}")  # for EVALSHA, so that klock need not compute it at each start
-  string(APPEND scripts_code "inline constexpr char k_${script}_text[] = R\"lua(${lua})lua\";\n"
-                             "inline constexpr Script k_${script}{\"${sha}\", k_${script}_text};\n"
-                             "struct ${type} {\n  static constexpr const Script& k_script = k_${script};\n")
+  set(many nullptr)
+  if(its_MANY)
+    klock_define_script(${script}_many "${lua_of_many}" nullptr)
+    set(many &k_${script}_many)
+  endif()
+  klock_define_script(${script} "${lua}" ${many})
+  string(APPEND scripts_code "struct ${type} {\n  static constexpr const Script& k_script = k_${script};\n")
   foreach(name IN LISTS its_ARGUMENTS)
     string(APPEND scripts_code "  Argument ${name};\n")
   endforeach()

@@ -56,7 +56,7 @@ Client::Client(const Topology& topology, std::string_view key, std::string chann
       idle_(idle),
       route_(make_route(topology, key, idle)),
       channel_(std::move(channel)),
-      probe_key_(LockKeys(key, {}).requests),
+      probe_key_(requests_key(key)),
       role_check_(std::move(check)) {}
 
 Client::~Client() {

@@ -2,6 +2,7 @@
 #include "store/redis/client/script_pipeline.hpp"
 
 #include "store/redis/client/cluster.hpp"
+#include "store/redis/client/merged_calls.hpp"
 
 #include <algorithm>
 
@@ -11,13 +12,36 @@ namespace {
 constexpr int k_pipeline_passes = 3;
 constexpr std::chrono::milliseconds k_time_for_replicas(1000);
 
+// Like Client::call_all().
+Io<std::vector<Io<Reply>>> call_merged(Client& client, std::span<const ScriptCall* const> calls,
+                                       Instant deadline, Interrupt interrupt) {
+  std::deque<MergedCalls> merged;
+  std::vector<const ScriptCall*> sent;
+  while (!calls.empty()) {
+    const auto some = front_to_merge(calls);
+    sent.push_back(&merged.emplace_back(some).call());
+    calls = calls.subspan(some.size());
+  }
+  KLOCK_TRY(replies, client.call_all(sent, deadline, interrupt));
+  std::vector<Io<Reply>> answers;
+  for (std::size_t i = 0; i < merged.size(); ++i) merged[i].split(std::move(replies[i]), answers);
+  return answers;
+}
+
 }  // namespace
 
 QueuedCall::QueuedCall(const ScriptCall& original, std::size_t wanted_replicas)
     : call(original), replicas(wanted_replicas) {
-  words.reserve(call.keys.size() + call.common_keys.size() + call.arguments.size());
-  for (auto* const views : {&call.keys, &call.common_keys, &call.arguments})
-    for (std::string_view& view : *views) view = words.emplace_back(view);
+  const auto lists = {&call.keys, &call.common_keys, &call.arguments};
+  std::size_t size = 0;
+  for (const auto* const views : lists)
+    for (const std::string_view view : *views) size += view.size();
+  words.reserve(size);
+  for (auto* const views : lists)
+    for (std::string_view& view : *views) {
+      words += view;
+      view = std::string_view(words).substr(words.size() - view.size());
+    }
 }
 
 Client& ScriptPipeline::client_for(const std::string& server, std::string_view key) {
@@ -52,7 +76,8 @@ void ScriptPipeline::run_on(Client& client, const Calls& calls, Instant deadline
     replicas = std::max(replicas, one->replicas);
   }
   const Instant begun = BootClock::now();
-  auto answers = client.call_all(scripts, deadline, interrupt);
+  auto answers = client.splits_keys() ? client.call_all(scripts, deadline, interrupt)
+                                      : call_merged(client, scripts, deadline, interrupt);
   const std::int64_t have =
       answers && replicas > 0
           ? client.await_replicas(replicas, k_time_for_replicas, deadline, interrupt).value_or(0)

@@ -15,7 +15,7 @@ namespace klock::redis {
 struct QueuedCall {
   QueuedCall(const ScriptCall& original, std::size_t wanted_replicas);
 
-  std::vector<std::string> words;  // what the views of `call` refer to
+  std::string words;  // what the views of `call` refer to
   ScriptCall call;
   const std::size_t replicas;  // so many must have the script's effect before the answer counts
   // nullopt: the server has refused this script, or too few replicas have it. The client then sends it alone.

@@ -38,13 +38,18 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
   waiters = base + "waiters";
   queue = base + "queue";  // the scripts derive the channels from this name
   fence = base + "fence";
-  requests = base + "requests";
+  requests = requests_key(key);
   readers = base + "readers";
   slots = base + "slots";
   joined = base + "joined";
   newest = base + "newest";
   channel_prefix = base + "wake:";
   pause = once_key(k_pause_key);
+}
+
+std::string requests_key(std::string_view lock_key) {
+  const std::string base = base_of_lock(lock_key);
+  return base + "requests";
 }
 
 std::string once_key(std::string_view lock_key, std::string_view once) {

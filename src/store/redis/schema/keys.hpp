@@ -12,6 +12,7 @@ namespace klock::redis {
 // The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole key.
 std::string_view slot_part(std::string_view key);
 
+std::string requests_key(std::string_view lock_key);  // LockKeys::requests
 // The key of a mark of the lock `lock_key`.
 std::string once_key(std::string_view lock_key, std::string_view once);
 // The inverse: the lock's key and `once`. nullopt: `key` is not that of a mark.

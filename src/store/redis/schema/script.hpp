@@ -16,6 +16,7 @@ namespace klock::redis {
 struct Script {
   const char* sha;  // SHA-1 of `text`
   const char* text;
+  const Script* many = nullptr;  // makes many calls of this script, if there is one; see scripts/many.lua
 };
 
 // A view of the caller's data. It has no default, so a call that leaves out an argument does not compile.

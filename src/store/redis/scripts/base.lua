@@ -6,6 +6,8 @@ local now = (now_us - now_us % 1000) / 1000
 
 -- The keys that all locks of a prefix share. keys.lua or notes.lua sets them.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, JOBS
+-- Whether short_acquire.lua has found the server and our rights in order. That holds for all calls of many.lua.
+local is_fit = false
 
 -- How long (ms) the entry of an expired hold is kept, so that its end can be logged.
 local after = 3600000

@@ -50,7 +50,7 @@ klock_values(Whose
 # The parts of every script that gets the keys of a lock.
 set(lock_parts BASE base keys wake LIBRARY open log common queue holds restore REPLY_BY with_notes)
 
-klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire
+klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire MANY
   ARGUMENTS
     token
     ttl           # ms
@@ -74,7 +74,7 @@ klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire
     ancestors     # the tokens of our ancestors' holds
 )
 
-klock_script(renew Renew ${lock_parts}
+klock_script(renew Renew ${lock_parts} MANY
   ARGUMENTS
     token           # of the hold
     ttl             # ms; 0: only confirm the hold
@@ -91,7 +91,7 @@ klock_script(renew Renew ${lock_parts}
     job             # as for acquire, in case the hold is restored
 )
 
-klock_script(release Release ${lock_parts} FAST_PATH short_release
+klock_script(release Release ${lock_parts} FAST_PATH short_release MANY
   ARGUMENTS
     token
     if_gone      # IfGone: with reclaim or redlock_add, a forgotten hold is restored first

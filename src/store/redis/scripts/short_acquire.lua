@@ -22,13 +22,16 @@ if #details > LONG_DETAILS or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fre
 -- Check the rights that the hold and its release need, because a missing right has to show before the job runs. Check the
 -- server's role too, because a writable replica must give no locks.
 local id = string.sub(token, 1, 12)
-local asked, fit = pcall(function()
-  return may('GET', K) and may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
-         may('HDEL', K, '') and may('ZREM', K, '') and may('ZRANGE', K, '', '') and
-         may('PUBLISH', channel_of(token), '') and
-         (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
-end)
-if not asked or not fit or refusal_for_eviction() then break end
+if not is_fit then
+  local asked, fit = pcall(function()
+    return may('GET', K) and may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and
+           may('HGET', K, '') and may('HDEL', K, '') and may('ZREM', K, '') and may('ZRANGE', K, '', '') and
+           may('PUBLISH', channel_of(token), '') and
+           (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
+  end)
+  if not asked or not fit or refusal_for_eviction() then break end
+  is_fit = true
+end
 -- This is the first write, which a server refuses if it is out of memory or not in charge. The new fence is
 -- the clock's time. If that is not greater than the last fence, the write is undone.
 local fence = text(now_us)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/wire/protocol.hpp"
 
+#include <array>
+#include <charconv>
 #include <span>
 
 namespace klock::redis {
@@ -222,7 +224,11 @@ Fault login_fault_of(std::string_view error_reply) {
 // hiredis would print each length with sprintf(3), which takes a seventh of the instructions of a batch.
 void Pipeline::append(const std::string_view* words, std::size_t count) {
   const auto add_size = [this](char type, std::size_t size) {
-    (bytes_ += type).append(std::to_string(size)).append("\r\n");
+    std::array<char, 24> line{type};
+    char* end = std::to_chars(line.data() + 1, line.data() + line.size() - 2, size).ptr;
+    *end++ = '\r';
+    *end++ = '\n';
+    bytes_.append(line.data(), static_cast<std::size_t>(end - line.data()));
   };
   add_size('*', count);
   for (const std::string_view word : std::span(words, count)) {

@@ -26,18 +26,27 @@ bool is_reason_of_replacement(const std::string& reason) {
   return matches_pattern(reason, form);
 }
 
-std::string dumped(const nlohmann::ordered_json& json, bool in_ascii = false) {
-  return json.dump(-1, ' ', in_ascii, nlohmann::ordered_json::error_handler_t::replace);
+bool is_printable_ascii(char c) {
+  return c >= ' ' && c <= '~';
+}
+
+// Nearly all texts need no escape, and the library would take a third of the time of a local item for them.
+std::string in_quotes(std::string_view value) {
+  if (!std::ranges::all_of(value, [](char c) { return is_printable_ascii(c) && c != '"' && c != '\\'; }))
+    return nlohmann::ordered_json(value).dump(-1, ' ', false,
+                                              nlohmann::ordered_json::error_handler_t::replace);
+  std::string json(value.size() + 2, '"');
+  value.copy(json.data() + 1, value.size());
+  return json;
 }
 
 std::size_t escaped_size(std::string_view value) {
-  return dumped(value).size() - 2;  // without the quotes
+  return in_quotes(value).size() - 2;
 }
 
 std::string cut_to_escaped_size(std::string_view value, std::size_t limit) {
   constexpr std::size_t k_longest_escape = 6;
   constexpr std::string_view k_dots = "...";
-  if (value.size() <= limit / k_longest_escape || escaped_size(value) <= limit) return std::string(value);
   if (limit < k_dots.size()) return {};
   const std::size_t room = limit - k_dots.size();
   value = first_bytes(value, room);
@@ -133,26 +142,30 @@ BriefMark brief_mark(std::string_view json) {
   return mark;
 }
 
-JsonWriter::JsonWriter() : json_(std::make_unique<nlohmann::ordered_json>(nlohmann::ordered_json::object())) {
-  json_->get_ref<nlohmann::ordered_json::object_t&>().reserve(24);  // growing would copy each member
+JsonWriter::JsonWriter() {
+  members_.reserve(24);
 }
 
-JsonWriter::~JsonWriter() = default;
+void JsonWriter::put(const char* member, std::string json) {
+  const auto found = std::ranges::find(members_, std::string_view(member), &Member::name);
+  (found != members_.end() ? *found : members_.emplace_back(member)).json = std::move(json);
+}
 
 void JsonWriter::add(const char* member, std::string_view value, std::size_t limit) {
-  (*json_)[member] = cut_to_escaped_size(value, limit);
+  std::string json = in_quotes(value);
+  put(member, json.size() - 2 <= limit ? std::move(json) : in_quotes(cut_to_escaped_size(value, limit)));
 }
 
 void JsonWriter::add(const char* member, std::int64_t value) {
-  (*json_)[member] = value;
+  put(member, std::to_string(value));
 }
 
 void JsonWriter::add_unsigned(const char* member, std::uint64_t value) {
-  (*json_)[member] = value;
+  put(member, std::to_string(value));
 }
 
 void JsonWriter::add_flag(const char* member, bool value) {
-  (*json_)[member] = value;
+  put(member, value ? "true" : "false");
 }
 
 void JsonWriter::add_person(const ProcessInfo& who) {
@@ -180,15 +193,23 @@ void JsonWriter::add_note(const MarkNote& note) {
 }
 
 void JsonWriter::remove(const char* member) {
-  json_->erase(member);
+  std::erase_if(members_, [&](const Member& one) { return one.name == member; });
 }
 
 std::string JsonWriter::text() const {
-  return dumped(*json_);
+  std::string text = "{";
+  text.reserve(32 * members_.size());
+  for (const auto& [name, json] : members_)
+    text.append(text.size() > 1 ? ",\"" : "\"").append(name).append("\":") += json;
+  text += '}';
+  return text;
 }
 
 std::string JsonWriter::ascii_text() const {
-  return dumped(*json_, true);
+  std::string json = text();
+  if (!std::ranges::all_of(json, is_printable_ascii))
+    json = nlohmann::ordered_json::parse(json).dump(-1, ' ', true);
+  return json;
 }
 
 }  // namespace klock

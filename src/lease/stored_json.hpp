@@ -11,6 +11,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace klock {
 
@@ -47,11 +48,11 @@ std::string_view quick_member(std::string_view json, std::string_view member);
 BriefMark brief_mark(std::string_view json);
 
 // Builds one object. The members keep the order in which they were first added, and the text has no spaces
-// between them: some readers only search it. Invalid UTF-8 becomes U+FFFD.
+// between them: some readers only search it. Invalid UTF-8 becomes U+FFFD. The name of a member must need no
+// escape.
 class JsonWriter {
  public:
   JsonWriter();
-  ~JsonWriter();
 
   // A value that would take more than `limit` bytes in text() is cut, and ends in three dots.
   void add(const char* member, std::string_view value, std::size_t limit = SIZE_MAX);
@@ -67,7 +68,13 @@ class JsonWriter {
   std::string ascii_text() const;  // in printable ASCII, with other characters as \uNNNN
 
  private:
-  const std::unique_ptr<nlohmann::ordered_json> json_;
+  struct Member {
+    explicit Member(const char* its_name) : name(its_name) {}
+    std::string name, json;
+  };
+  void put(const char* member, std::string json);
+
+  std::vector<Member> members_;
 };
 
 }  // namespace klock

@@ -25,6 +25,7 @@ constexpr bool is_ascii_letter_or_digit(char c) {
 template <class Test>
 std::string percent_encode(std::string_view text, Test is_plain) {
   std::string encoded;
+  encoded.reserve(text.size() + text.size() / 2);
   for (;;) {
     std::size_t plain = 0;
     while (plain < text.size() && is_plain(text[plain])) ++plain;

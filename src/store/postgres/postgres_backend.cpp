@@ -56,9 +56,13 @@ Result<std::vector<rules::WriteReply>> PostgresBackend::write_all(const std::vec
 
 // This also cuts the log down, which the failed items of a batch may have filled.
 void PostgresBackend::count_kept_events(bool is_last, Limits limits) {
+  if (uncounted_.empty()) return;
+  // On a distant server the counting must leave the connection to the items.
+  if (next_count_ == k_never)
+    next_count_ = BootClock::now() + std::max(k_count_interval, 50 * database().request_time());
   if (!is_last && BootClock::now() < next_count_) return;
+  next_count_ = k_never;
   for (int tries = is_last ? k_tries_to_count : 1; tries > 0 && !uncounted_.empty(); --tries) {
-    next_count_ = BootClock::now() + k_count_interval;
     auto counted = read_statistics(database(), prefix_, k_events_to_count, limits);
     if (!counted) return;
     for (const Event& event : uncounted_) counted->summary.add(event);

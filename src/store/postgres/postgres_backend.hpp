@@ -71,7 +71,7 @@ class PostgresBackend final : public rules::Backend {
   const std::string prefix_;
   bool has_written_ = false;
   std::vector<Event> uncounted_;
-  Instant next_count_{};
+  Instant next_count_ = k_never;  // while there is nothing to count
 };
 
 }  // namespace klock::postgres

@@ -65,8 +65,9 @@ class Database {
   void disconnect() { connection_.close(); }
   // Disconnects. The next login chooses the host as a new run would.
   void forget_host();
-  bool lacks_schema() const { return lacks_schema_; }     // as the last read has found
-  bool is_pooled() const { return is_pooled_; }           // as the last read has found
+  bool lacks_schema() const { return lacks_schema_; }  // as the last read has found
+  bool is_pooled() const { return is_pooled_; }        // as the last read has found
+  Duration request_time() const { return request_time_; }
   Instant connected_at() const { return connected_at_; }  // when the last login began
   // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.
   std::size_t max_connections() const { return max_connections_.value_or(0); }

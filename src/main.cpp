@@ -3,8 +3,7 @@
 #include "cli/parser.hpp"
 #include "util/command_line.hpp"
 #include "util/fatal.hpp"
-
-#include <malloc.h>
+#include "util/threads/malloc_arenas.hpp"
 
 #include <exception>
 #include <new>
@@ -23,10 +22,7 @@ namespace {
 }  // namespace
 
 int main(int argc, char** argv) {
-#ifdef M_ARENA_MAX
-  // Use one malloc arena: klock's threads allocate very little, and an arena for each costs time and memory.
-  mallopt(M_ARENA_MAX, 1);
-#endif
+  klock::use_one_malloc_arena();
   std::set_new_handler(klock::fail_for_memory);
   std::set_terminate(report_exception);
   klock::note_command_line(argc, argv);

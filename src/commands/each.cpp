@@ -18,6 +18,7 @@
 #include "flock/file_name.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
+#include "util/threads/malloc_arenas.hpp"
 
 #include <sys/wait.h>
 
@@ -208,6 +209,7 @@ Result<ExitResult> perform_invocation(const EachRequest& request, const Context&
 }  // namespace
 
 int each(const EachRequest& request) {
+  use_several_malloc_arenas();
   // What a file says about waiting is meant for invocations. A drain ignores that, as `klock wait` does.
   auto context = open_context(request.flags, request.drain ? "wait" : "each");
   if (!context) return report_failure(request.flags, request.name, context.error());

@@ -60,7 +60,8 @@ struct MarkScan {
   Duration timeout;  // for each request
 };
 
-// The marks of completed work (Claim::once), which Hold::release() writes, and the requests of a drain.
+// The marks of completed work (Claim::once), which Hold::release() writes, and the requests of a drain. With
+// Capabilities::host_only, several threads may read, extend and clear marks at once.
 class MarkStore {
  public:
   virtual ~MarkStore() = default;

@@ -101,7 +101,7 @@ void SimulatedBatch::perform(Invocation& invocation, Schedule::Step::Kind kind) 
   using Kind = Schedule::Step::Kind;
   Schedule& schedule = *invocation.schedule;
   if (kind == Kind::read_marks)
-    read_marks(invocation, schedule.begin_reading_marks(),
+    read_marks(invocation, schedule.begin_reading_marks().front(),
                [&](const auto& marked) { schedule.on_marks(marked, now); });
   if (kind == Kind::inspect) inspect(invocation);
   if (kind == Kind::take) take(invocation);
@@ -169,8 +169,11 @@ void SimulatedBatch::take(Invocation& invocation) {
   const Items items =
       invocation.schedule->begin_take([this](std::uint64_t limit) { return random_() % limit; }, now);
   const std::size_t first = plan_.limits.parallel * plan_.limits.max_args;
-  EXPECT_LE(items.size(), std::max(first, 2 * (invocation.most_held + first - plan_.limits.parallel)))
-      << "the locks more than double";
+  const bool is_alone =
+      plan_.may_count && std::ranges::count(invocations, false, &Invocation::has_ended) == 1;
+  EXPECT_LE(items.size(),
+            std::max(first, (is_alone ? 16 : 2) * (invocation.most_held + first - plan_.limits.parallel)))
+      << "the locks grow too fast";
   invocation.most_held = std::max(invocation.most_held, invocation.held += items.size());
   EXPECT_LE(invocation.held, plan_.limits.most_holds);
   ++takes;

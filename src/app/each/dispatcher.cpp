@@ -104,31 +104,49 @@ void Dispatcher::ask(Request request, Then then) {
 }
 
 void Dispatcher::read_first_marks() {
-  const Items items = schedule_.begin_reading_marks();
+  struct Part {
+    Items items;
+    Result<MarksAtStart> found = {};
+  };
+  const auto parts = std::make_shared<std::vector<Part>>();
+  for (Items& items : schedule_.begin_reading_marks()) parts->push_back({std::move(items)});
   MarkStore* const host = invocation_.move_check ? invocation_.move_check->host_marks_to_check() : nullptr;
-  ask(
-      [=, this, extends = can_extend_] {
-        return read_marks_at_start(batch_, context_, items, extends, host, interrupt_);
-      },
-      [this, items](Result<MarksAtStart>& found) {
-        if (!found) return on_failed_request(found.error());
-        if (!found->marked_on_host.empty()) {
-          schedule_.on_failed_request();
-          state_.drop_result();
-          return on_fatal_error(invocation_.move_check->marked_on_host(found->marked_on_host));
-        }
-        on_store_works();
-        for (std::size_t i = 0; i < items.size(); ++i) {
-          is_list_known_ |= found->marks[i].name.has_value();
-          if (found->marks[i].has_earlier_pause) earlier_paused_.insert(items[i]);
-        }
-        if (!earlier_paused_.empty()) schedule_.inspect_all_items();
-        if (!found->extended)
-          invocation_.tell("the marks could not be extended: " + found->extended.error().what);
-        can_extend_ &= found->extended.has_value();
-        if (found->refused.error) left_.add_refused(*found->refused.error, found->refused.positions.size());
-        schedule_.on_marks(done_flags(found->marks), BootClock::now(), found->refused.positions);
-      });
+  const auto left = std::make_shared<std::size_t>(parts->size());
+  for (Part& part : *parts)
+    invocation_.tasks.run(
+        [this, &part, host, extends = can_extend_] {
+          part.found = read_marks_at_start(batch_, context_, part.items, extends, host, interrupt_);
+        },
+        [this, parts, left] {
+          if (--*left > 0) return;
+          for (const auto& [items, found] : *parts)
+            if (!on_first_marks(items, found)) return;
+        });
+}
+
+// Returns false if the schedule has not got the marks.
+bool Dispatcher::on_first_marks(const Items& items, const Result<MarksAtStart>& found) {
+  if (!found) {
+    on_failed_request(found.error());
+    return false;
+  }
+  if (!found->marked_on_host.empty()) {
+    schedule_.on_failed_request();
+    state_.drop_result();
+    on_fatal_error(invocation_.move_check->marked_on_host(found->marked_on_host));
+    return false;
+  }
+  on_store_works();
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    is_list_known_ |= found->marks[i].name.has_value();
+    if (found->marks[i].has_earlier_pause) earlier_paused_.insert(items[i]);
+  }
+  if (!earlier_paused_.empty()) schedule_.inspect_all_items();
+  if (!found->extended && std::exchange(can_extend_, false))
+    invocation_.tell("the marks could not be extended: " + found->extended.error().what);
+  if (found->refused.error) left_.add_refused(*found->refused.error, found->refused.positions.size());
+  schedule_.on_marks(done_flags(found->marks), BootClock::now(), found->refused.positions);
+  return true;
 }
 
 void Dispatcher::keep_witness() {

@@ -50,6 +50,7 @@ class Dispatcher final : public HeldItems::Listener {
   template <class Request, class Then>
   void ask(Request request, Then then);
   void read_first_marks();
+  bool on_first_marks(const Items& items, const Result<MarksAtStart>& found);
   void keep_witness();
   void inspect();
   Instant rest() const;

@@ -17,6 +17,7 @@ constexpr std::size_t k_files_between_checks = 8;
 Result<ItemMarks> read_new_marks_and(const std::optional<MarkName>& more, const Batch& batch,
                                      const Context& context, const Items& items, Interrupt interrupt) {
   MarkQuery query;
+  query.names.reserve(items.size() + 1);
   for (std::size_t i = 0; i < items.size(); ++i) {
     query.add(i, batch.lock_of(items[i]), batch.key);
     if (batch.is_preview) query.add(i, batch.lock_of(items[i]), batch.own_key);

@@ -12,6 +12,8 @@ template <class Request>
 Status for_marks(const Batch& batch, const Context& context, const std::vector<MarkName>& names,
                  Request request) {
   KLOCK_TRY(store, context.store->marks());
+  if (context.store->capabilities().host_only)
+    return names.empty() ? Status() : request(*store, names, k_never);
   return in_parts(batch.store_access, batch.store_access.marks, context, names,
                   [&](const auto& some, Instant deadline) { return request(*store, some, deadline); });
 }
@@ -34,6 +36,7 @@ struct MarkQuery {
   }
   Result<BriefMarks> read(const Batch& batch, const Context& context, Interrupt interrupt) const {
     BriefMarks all;
+    all.reserve(names.size());
     const auto read_some = [&](MarkStore& store, const auto& some, Instant deadline) -> Status {
       KLOCK_TRY(found, store.read_marks(some, deadline, interrupt));
       std::ranges::move(found, std::back_inserter(all));

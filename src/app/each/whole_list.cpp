@@ -9,33 +9,52 @@
 #include "util/exit_status.hpp"
 #include "util/text/join.hpp"
 #include "util/text/shell_word.hpp"
+#include "util/threads/thread.hpp"
 
 namespace klock {
 namespace {
 
 constexpr std::size_t k_bytes_per_write = std::size_t{64} << 10;
 
-// Calls `request` with one part of the list after another, until a call fails.
-Status in_requests(const Batch& batch, const Context& context,
-                   const std::function<Status(const Items&)>& request) {
+// Calls `request` with each part of the list, from several threads, and `then` with each result, in the
+// list's order and while no request runs. Ends at the first error.
+template <class Request, class Then>
+Status in_requests(const Batch& batch, const Context& context, const Request& request, const Then& then) {
   const KeptConnection connection(*context.store);
-  for (ItemIndex first = 0; first < batch.texts.size(); first += k_items_per_request)
-    KLOCK_CHECK(request(items_of_request(first, batch.texts.size())));
+  for (ItemIndex first = 0; first < batch.texts.size();) {
+    const std::vector<Items> parts = items_of_requests(first, batch.texts.size());
+    std::vector<std::invoke_result_t<Request, Items>> results(parts.size());
+    std::vector<Thread> threads(parts.size());
+    for (std::size_t i = 0; i < parts.size(); ++i)
+      if (const auto work = [&, i] { results[i] = request(parts[i]); };
+          i + 1 == parts.size() || threads[i].start(work) != 0)
+        work();
+    for (Thread& thread : threads) thread.join();
+    for (auto& result : results) {
+      KLOCK_CHECK(result);
+      then(*result);
+    }
+    first = parts.back().back() + 1;
+  }
   return {};
 }
 
+struct ItemStates {
+  std::vector<StoredState> states;
+  std::optional<Error> refusal;  // of one of the pending items
+};
+
 // Only the items without a mark need an inspection.
-Status append_states(const Batch& batch, const Context& context, const Items& items,
-                     std::vector<StoredState>& states, std::optional<Error>& refusal) {
+Result<ItemStates> read_item_states(const Batch& batch, const Context& context, const Items& items) {
   KLOCK_TRY(marks, read_all_marks(batch, context, items, {}));
-  if (!refusal) refusal = find_refused_items(batch, context, items, marks).error;
+  ItemStates found{{}, find_refused_items(batch, context, items, marks).error};
   Items open;
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!marks[i].is_done) open.push_back(items[i]);
   KLOCK_TRY(inspection, open.empty() ? Inspection() : inspect_items(batch, context, open, {}));
   auto next = inspection.states.begin();
-  for (const ItemMark& mark : marks) states.push_back(mark.is_done ? StoredState::done : *next++);
-  return {};
+  for (const ItemMark& mark : marks) found.states.push_back(mark.is_done ? StoredState::done : *next++);
+  return found;
 }
 
 // A word with bytes that a terminal must not get is quoted as $'...', which bash, ksh and zsh read.
@@ -89,21 +108,23 @@ PlannedWork planned_work(const Batch& batch, const Context& context) {
       " </dev/null";
   work.is_pending = [&](Interrupt interrupt) -> Result<bool> {
     bool is_pending = false;
-    KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
-      KLOCK_TRY(marks, read_all_marks(batch, context, is_pending ? Items() : some, interrupt));
-      is_pending |= !std::ranges::all_of(marks, &ItemMark::is_done);
-      return {};
-    }));
+    KLOCK_CHECK(in_requests(
+        batch, context,
+        [&](const Items& some) {
+          return read_all_marks(batch, context, is_pending ? Items() : some, interrupt);
+        },
+        [&](const ItemMarks& marks) { is_pending |= !std::ranges::all_of(marks, &ItemMark::is_done); }));
     return is_pending;
   };
   work.may_be_marked_on_host = [](const Context&) { return true; };
   work.find_marked_on_host = [&](const Context& host, Interrupt interrupt) -> Result<std::string> {
     std::string marked;
-    KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
-      if (!marked.empty() || is_raised(interrupt)) return {};
-      KLOCK_TRY(one, find_marked_on_host(batch, context, *host.store->facets().marks, some, {}, interrupt));
-      marked = std::move(one);
-      return {};
+    const auto find = [&](const Items& some) -> Result<std::string> {
+      if (!marked.empty() || is_raised(interrupt)) return std::string();
+      return find_marked_on_host(batch, context, *host.store->facets().marks, some, {}, interrupt);
+    };
+    KLOCK_CHECK(in_requests(batch, context, find, [&](const std::string& one) {
+      if (marked.empty()) marked = one;
     }));
     return marked;
   };
@@ -115,9 +136,12 @@ Status print_item_states(const Batch& batch, const Context& context) {
   KLOCK_CHECK(MoveCheck(context, planned_work(batch, context)).run({}));
   std::vector<StoredState> states;
   std::optional<Error> refusal;
-  KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) {
-    return append_states(batch, context, some, states, refusal);
-  }));
+  KLOCK_CHECK(in_requests(
+      batch, context, [&](const Items& some) { return read_item_states(batch, context, some); },
+      [&](const ItemStates& found) {
+        states.insert(states.end(), found.states.begin(), found.states.end());
+        if (!refusal) refusal = found.refusal;
+      }));
   if (refusal)
     context.tell(batch.request.name, "not all pending items would start: " + refusal->what,
                  refusal->hint.text);
@@ -135,11 +159,9 @@ Status print_item_states(const Batch& batch, const Context& context) {
 Result<int> clear_items(const Batch& batch, const Context& context) {
   const KeptConnection connection(*context.store);
   std::size_t cleared = 0;
-  KLOCK_CHECK(in_requests(batch, context, [&](const Items& some) -> Status {
-    KLOCK_TRY(count, clear_marks(batch, context, some));
-    cleared += count;
-    return {};
-  }));
+  KLOCK_CHECK(in_requests(
+      batch, context, [&](const Items& some) { return clear_marks(batch, context, some); },
+      [&](std::size_t count) { cleared += count; }));
   KLOCK_CHECK(waive(context, {batch.names.batch(), batch.key}));
   const std::size_t items = batch.texts.size();
   KLOCK_CHECK(write_stdout(batch.request.json

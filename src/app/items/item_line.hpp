@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The command of `klock each` with its placeholders, and the command that it gives for an item. "The command
-// of an item" in klock-each(1) has the rules. All functions are pure.
+// The command of `klock each` with its placeholders, and the command that it gives for an item. "THE COMMAND"
+// in klock-each(1) has the rules. All functions are pure.
 #pragma once
 
 #include "app/items/shell_script.hpp"

@@ -128,11 +128,7 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
   Result<bool> clear_mark(const LockName& lock, const std::string& key, Instant) override {
     return marks_.clear(lock.key, key);
   }
-  Status clear_marks(const std::vector<MarkName>& marks, Instant) override {
-    for (const auto& [lock, key] : marks) KLOCK_CHECK(marks_.clear(lock.key, key));
-    marks_.directory().flush();
-    return {};
-  }
+  Status clear_marks(const std::vector<MarkName>& marks, Instant) override { return marks_.clear(marks); }
   Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,
                                    Interrupt) override {
     return raise_newest_in(*directory_, lock.key, text);

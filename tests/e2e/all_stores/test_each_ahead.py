@@ -33,6 +33,16 @@ def test_a_long_item_keeps_no_other_from_a_second_call(anywhere):
 
 
 @three_kinds
+def test_a_list_that_several_threads_read_has_each_item_in_its_place(anywhere):
+    items = [str(number) for number in range(9001)]
+    done = items[::97] + items[-1:]
+    assert each.run(anywhere, done, "--max-args", "100", "true").status == 0
+    assert states(anywhere, items) == ["done" if item in done else "pending" for item in items]
+    assert each.run(anywhere, items, "--max-failures", "1", "-c", "echo $1; test $1 -lt 2").out == "1\n2\n"
+    assert each.run(anywhere, items, "--clear").out == f"cleared {len(done) + 1} of 9001 items\n"
+
+
+@three_kinds
 def test_items_that_were_given_back_start_in_their_order(anywhere):
     call = await_output(each.start(anywhere, MANY, "-c", 'echo $1; until test "$1" != long -o -e long; do sleep 0.02; done'), MANY[:101])
     wait_until(lambda: held_items(anywhere) == ["n:long"], what="the others are given back")

@@ -197,6 +197,12 @@ TEST(Schedule, ShortItemsRunAtTheirOwnRateHoweverFarTheStoreIs) {
   }
 }
 
+TEST(Schedule, AnInvocationThatIsAloneReachesItsRateWithinThreeTakes) {
+  const SimulatedBatch batch({.items = 2000, .round_trip = Milliseconds(120), .shortest = Milliseconds(1)},
+                             1);
+  EXPECT_LT(batch.starts.at(200).time - batch.starts.front().time, std::chrono::seconds(1));
+}
+
 TEST(Schedule, ASlowFlushDelaysOnlyTheEnd) {
   const SimulatedBatch batch(
       {.items = 600, .shortest = Milliseconds(100), .flush_time = std::chrono::seconds(10)}, 1);

@@ -16,7 +16,9 @@ constexpr Duration k_check_interval = Milliseconds(500);
 constexpr Duration k_file_check_interval = Milliseconds(100);
 // Nothing is left to stop, and most such holds are released after the next flush.
 constexpr Duration k_check_interval_after_end = Milliseconds(1500);
-constexpr Duration k_time_to_settle = Milliseconds(20);
+// Most flushes are over sooner, and a check would add half to the cost of their items.
+constexpr Duration k_time_to_settle = Milliseconds(250);
+constexpr Duration k_shortest_renewal_interval = Milliseconds(20);
 
 }  // namespace
 
@@ -186,10 +188,10 @@ Instant PipelinedHolds::next_due() {
 void PipelinedHolds::note_lease(Entry& entry, Instant deadline) {
   entry.lock.lease.deadline = deadline;
   const Instant now = BootClock::now();
-  entry.renew_at = deadline == k_never ? k_never
-                   : entry.lock.lease.joined
-                       ? now + std::max<Duration>(renewal_interval(deadline - now), k_time_to_settle)
-                       : lease_start(deadline, ttl_) + renewal_interval(ttl_);
+  entry.renew_at = deadline == k_never       ? k_never
+                   : entry.lock.lease.joined ? now + std::max<Duration>(renewal_interval(deadline - now),
+                                                                        k_shortest_renewal_interval)
+                                             : lease_start(deadline, ttl_) + renewal_interval(ttl_);
   next_renewal_ = std::min(next_renewal_, entry.renew_at);
 }
 

@@ -26,16 +26,17 @@ class Lookahead {
     command_time_ = average(command_time_, std::clamp(took, Duration(1), k_longest_wait_for_worker));
   }
   // `took` is the time from the wish for locks to the answer. The invocation has wanted the locks for `held`
-  // commands, which may at most double, and fall after a lost race.
-  void on_taken(Duration took, std::size_t held, bool has_all) {
+  // commands. That number falls after a lost race, and otherwise grows: slowly, unless no other invocation
+  // could use the items.
+  void on_taken(Duration took, std::size_t held, bool has_all, bool is_alone) {
     request_time_ = average(request_time_, took);
-    allowed_ = std::max(has_all ? 2 * held : held * 3 / 4, workers_) - workers_;
+    allowed_ = std::max(has_all ? (is_alone ? 16 : 2) * held : held * 3 / 4, workers_) - workers_;
   }
   void fall_back() { allowed_ = 0; }
 
  private:
-  // A request costs the server about the same for one lock as for twenty.
-  static constexpr Duration k_least_request_time = std::chrono::milliseconds(10);
+  // A request costs as much as twenty of its locks, so even a near store gets requests for many.
+  static constexpr Duration k_least_request_time = std::chrono::milliseconds(40);
 
   static Duration average(std::optional<Duration> before, Duration last) {
     return before ? (3 * *before + last) / 4 : last;

@@ -147,9 +147,9 @@ std::optional<Estimate> Schedule::estimate() const {
   return pace_.estimate(items.done + items.running + items.left, is_shared_ ? Duration() : least_gap);
 }
 
-Items Schedule::begin_reading_marks() {
+std::vector<Items> Schedule::begin_reading_marks() {
   request_ = Request::read;
-  return items_of_request(first_unread_, size_);
+  return items_of_requests(first_unread_, size_);
 }
 
 void Schedule::on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused) {
@@ -273,7 +273,8 @@ void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!ends[i]) ready_.push_back({items[i], now});
   const bool has_all = std::ranges::none_of(ends, &std::optional<ItemEnd>::has_value);
-  ahead_.on_taken(inspection_time_ + (now - asked_at_), held_with_take_, has_all);
+  ahead_.on_taken(inspection_time_ + (now - asked_at_), held_with_take_, has_all,
+                  !is_shared_ && !has_lost_race_);
   for (std::size_t i = 0; i < items.size(); ++i)
     if (ends[i]) end_turn(items[i], *ends[i], now);
 }

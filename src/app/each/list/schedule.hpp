@@ -99,7 +99,7 @@ class Schedule {
 
   // The requests. Each ends with its result, which has one element for each item, or with
   // on_failed_request().
-  Items begin_reading_marks();
+  std::vector<Items> begin_reading_marks();  // each part has a result of its own
   // The items at the positions `refused` are left.
   void on_marks(const std::vector<bool>& marked, Instant now, const std::set<std::size_t>& refused = {});
   // May be empty, as it also looks for a pause. Of an item that is_running(), it counts only whether that is

@@ -13,6 +13,14 @@ Items items_of_request(ItemIndex first, std::size_t size) {
   return items;
 }
 
+std::vector<Items> items_of_requests(ItemIndex first, std::size_t size) {
+  constexpr std::size_t k_requests_at_once = 4;
+  std::vector<Items> parts{items_of_request(first, size)};
+  while (parts.size() < k_requests_at_once && (first += k_items_per_request) < size)
+    parts.push_back(items_of_request(first, size));
+  return parts;
+}
+
 Tally::Tally(std::size_t items) : states_(items, ItemState::left) {
   counts_.at(static_cast<std::size_t>(ItemState::left)) = items;
 }

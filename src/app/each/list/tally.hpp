@@ -14,6 +14,9 @@ namespace klock {
 inline constexpr std::size_t k_items_per_request = 1000;
 // The items of one request from `first` on, in a list of `size` items.
 Items items_of_request(ItemIndex first, std::size_t size);
+// Likewise for the next few requests, each of which gets a thread: while one waits for the store, the others
+// make names and look at files. There is always at least one.
+std::vector<Items> items_of_requests(ItemIndex first, std::size_t size);
 
 // A *recount* reads the marks of items that are left or have failed, in two parts. The first part begins a
 // little before the *front*, the place where marks have last appeared, because invocations with the same list

@@ -225,6 +225,19 @@ Result<bool> Marks::clear(const std::string& lock_key, const std::string& once_k
   return any;
 }
 
+Status Marks::clear(const std::vector<MarkName>& marks) const {
+  KLOCK_TRY(count, marks.empty() ? 0 : directory_.count_places());
+  for (const auto& [lock, key] : marks)
+    // In a sticky directory, another user's expired mark is no error.
+    if (count > 1)
+      KLOCK_CHECK(clear(lock.key, key));
+    else if (const std::string path = directory_.place(lock.key, key, 0);
+             unlink(path.c_str()) != 0 && errno != ENOENT)
+      return path_failure("cannot remove the mark", path, errno);
+  directory_.flush();
+  return {};
+}
+
 void Marks::collect_garbage(bool is_item) const {
   const auto remove_if_expired = [&](const std::string& name) {
     const std::string file = directory_.path() + "/" + name;

@@ -47,6 +47,7 @@ class Marks {
 
   // Removes the mark. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
+  Status clear(const std::vector<MarkName>& marks) const;  // see MarkStore::clear_marks()
 
  private:
   Result<std::optional<Mark>> find_at(const std::string& path, const std::string& once_key) const;

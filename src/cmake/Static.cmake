@@ -4,7 +4,6 @@
 # The release is static so that it runs on any Linux, and because loading the shared libraries would slow down
 # every run. The tests start klock many thousand times, so KLOCK_DEV links the same archives, beside a shared C
 # library. An option that only serves speed must save 2 % of a run.
-set(KLOCK_SECTION_ORDER "" CACHE FILEPATH "A linker script from tests/bench/hot_sections.py")
 
 # Sets `variable` to the paths of libNAME.a for the NAMEs that follow, and `obstacle` if one is missing.
 function(klock_find_archives variable directories)
@@ -109,10 +108,13 @@ get_directory_property(targets DIRECTORY src BUILDSYSTEM_TARGETS)
 set_property(TARGET ${targets} APPEND PROPERTY COMPILE_OPTIONS -fno-pie -ffunction-sections -fdata-sections)
 target_link_options(klock PRIVATE -static -no-pie LINKER:--gc-sections)
 
-# A run has fewer page faults, and takes a tenth less time, if all that it touches lies side by side. packaging/make-packages
-# finds that order with the help of the map.
+# A run has fewer page faults, and takes a tenth less time, if all that it touches lies side by side. tests/bench/hot_sections.py
+# finds that order with the help of the map. Not every linker can read the script.
+set(order ${PROJECT_SOURCE_DIR}/packaging/hot_sections.ld)
+include(CheckLinkerFlag)
+check_linker_flag(CXX "-static;LINKER:-T,${order}" KLOCK_CAN_ORDER_SECTIONS)
 target_link_options(klock PRIVATE LINKER:-Map,$<TARGET_FILE:klock>.map)
-if(KLOCK_SECTION_ORDER)
-  target_link_options(klock PRIVATE LINKER:-T,${KLOCK_SECTION_ORDER})
-  set_target_properties(klock PROPERTIES LINK_DEPENDS ${KLOCK_SECTION_ORDER})
+if(KLOCK_CAN_ORDER_SECTIONS)
+  target_link_options(klock PRIVATE LINKER:-T,${order})
+  set_target_properties(klock PROPERTIES LINK_DEPENDS ${order})
 endif()

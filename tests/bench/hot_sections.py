@@ -3,7 +3,7 @@
 """usage: hot_sections.py KLOCK SCRIPT
 
 Writes a linker script with what a short run touches in a static klock, as valgrind sees it. The linker's map must lie
-beside the program. packaging/make-packages calls this."""
+beside the program. The result is packaging/hot_sections.ld, which is made anew for each release."""
 import bisect
 import ctypes
 import os
@@ -98,7 +98,8 @@ def patterns(sections, addresses):
 
 def pattern(name, file):
     if "._Z" in name:
-        return f"*({name[:LONGEST_NAME]}*)" if len(name) > LONGEST_NAME else f"*({name})"
+        stem = re.match(r".*?\._Z[^.]*", name)[0][:LONGEST_NAME]  # each compiler numbers the parts of a function in its own way
+        return f"*({name})" if stem == name else f"*({stem}*)"
     member = re.fullmatch(r".*/(.*\.a)\((.*)\)", file)
     return f"*{member[1]}:{member[2]}({name})" if member else f"*/{pathlib.Path(file).name}({name})"
 

@@ -76,7 +76,7 @@ def check_tarball(tarball, directory):
     (top,) = [path for path in directory.glob("klock-*") if path.is_dir()]
     klock = top / "bin/klock"
     assert "INTERP" not in said_by("readelf", "--program-headers", "--wide", klock)
-    assert ".hot.text" in said_by("readelf", "--sections", klock), (TOP / "build/release/hot_sections.log").read_text()
+    assert ".hot.text" in said_by("readelf", "--sections", klock)
     assert said_by(klock, "run", "--url", f"local:{directory}", "tarball", "--", "echo", "hi") == "hi\n"
     assert os.path.exists(top / "share/zsh/site-functions/_klock")
     assert os.path.exists(top / "share/man/man1/klock-run.1.gz") and not os.path.exists(top / "etc")

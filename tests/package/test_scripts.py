@@ -185,14 +185,6 @@ def test_without_apt_the_packages_are_only_named(system):
     assert {"cmake", "redis-server"} <= named and "npm" not in named
 
 
-def test_packages_are_made_without_an_order_of_sections(system):
-    system.script("bin/cpack", "mkdir -p out/_CPack_Packages && build/release/klock packed")
-    for generator in "exit 1", 'echo nonsense >"$2"':
-        system.script("tests/bench/hot_sections.py", generator)
-        ran = system.run("packaging/make-packages", "out")
-        assert "stay unordered" in ran.stderr and ran.stdout.endswith("packed\n")
-
-
 def test_without_apt_and_rpm_the_other_packages_are_made(system):
     system.remove("rpmbuild", "ninja")
     system.quickstart()
@@ -205,7 +197,7 @@ def test_without_apt_and_rpm_the_other_packages_are_made(system):
 def test_make_packages_asks_for_rpm_but_not_for_the_packages_of_the_tests(system):
     system.remove("lowdown")
     named = set(system.run("packaging/make-packages", "out", status=1).stderr.split())
-    assert {"cmake", "rpm", "valgrind"} <= named and "postgresql" not in named
+    assert {"cmake", "rpm"} <= named and "postgresql" not in named
 
 
 @pytest.mark.parametrize("options, prefix", [([], "/usr/local"), (["--prefix", "/opt/klock"], "/opt/klock")])

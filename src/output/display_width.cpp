@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "output/display_width.hpp"
 
-#include "util/text/split.hpp"
 #include "util/text/unicode.hpp"
 
 #include <sys/ioctl.h>
@@ -60,13 +59,17 @@ std::string fit_to_width(std::string_view text, std::size_t width) {
   return fitted;
 }
 
-std::vector<std::string> wrapped(std::string_view text, std::size_t width) {
+std::vector<std::string> wrapped(std::string_view text, std::size_t width, std::string_view gap) {
   std::vector<std::string> lines;
-  for (const std::string& word : split_at(text, ' '))
-    if (!lines.empty() && display_width(lines.back()) + display_width(word) < width)
-      lines.back() += ' ' + word;
+  while (!text.empty()) {
+    const std::size_t at = text.find(gap);
+    const std::string piece(text.substr(0, at == text.npos ? at : at + gap.size() - 1));
+    text.remove_prefix(std::min(piece.size() + 1, text.size()));
+    if (!lines.empty() && display_width(lines.back()) + display_width(piece) < width)
+      lines.back() += ' ' + piece;
     else
-      lines.push_back(word);
+      lines.push_back(piece);
+  }
   return lines;
 }
 

@@ -46,13 +46,16 @@ std::string findings_text(const std::vector<Finding>& findings, std::size_t widt
   std::string text;
   for (const Finding& finding : findings) {
     const std::string head = severity_column(finding.severity) + in_column(finding.subject, widest);
-    const std::string next_line = '\n' + std::string(head.size(), ' ');
-    std::vector<std::string> parts{escape_text(finding.what)};
-    if (!finding.remedy.text.empty()) parts.push_back("remedy: " + escape_text(finding.remedy.text));
-    const bool wraps = width >= head.size() + k_narrowest_text;
-    for (std::string& part : parts)
-      if (wraps) part = join(wrapped(part, width - head.size()), next_line);
-    text += head + join(parts, wraps ? next_line : "; ") + '\n';
+    const std::string what = escape_text(finding.what);
+    const std::string remedy =
+        finding.remedy.text.empty() ? "" : "remedy: " + escape_text(finding.remedy.text);
+    if (width < head.size() + k_narrowest_text) {
+      text += head + what + (remedy.empty() ? "" : "; ") + remedy + '\n';
+      continue;
+    }
+    text += head + join(wrapped(what, width - head.size()), '\n' + std::string(head.size(), ' ')) + '\n';
+    // A command that is broken in two could not be copied.
+    for (const std::string& line : wrapped(remedy, width - 2, "; ")) text += "  " + line + '\n';
   }
   return text;
 }

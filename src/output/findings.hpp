@@ -10,7 +10,8 @@
 namespace klock {
 
 // One line for each finding, in aligned columns. Text that may come from a server is escaped. Unless
-// `width` is 0, the lines are wrapped to it, and a remedy begins a new line.
+// `width` is 0, the lines are wrapped to it, and a remedy has lines of its own, which end only after a
+// semicolon.
 std::string findings_text(const std::vector<Finding>& findings, std::size_t width = 0);
 
 // The documented JSON array of `klock doctor --json` (see klock-json(5)), ending in a newline. Invalid

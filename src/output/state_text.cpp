@@ -115,14 +115,19 @@ std::string status_text(const std::vector<LockState>& states, const std::string&
 }
 
 std::string list_text(const std::vector<LockState>& states, std::size_t width) {
-  constexpr std::size_t k_holder_column = 2, k_narrowest_holder = 12;
+  constexpr std::size_t k_holder_column = 2, k_left_column = 4, k_narrowest_holder = 20;
   if (states.empty()) return {};
   std::vector<TableRow> rows = list_rows(states, false);
   const auto excess = [&](std::size_t gap) {
     return width == 0 ? 0 : std::max(table_width(rows, gap), width) - width;
   };
   if (excess(2) > 0) rows = list_rows(states, true);
-  narrow_column(rows, k_holder_column, excess(1), k_narrowest_holder);
+  if (excess(1) > 0)
+    for (TableRow& row : rows) row.erase(row.begin() + k_left_column);
+  // Beside a very long name the rows wrap anyway.
+  if (const std::size_t holder = column_widths(rows)[k_holder_column];
+      holder >= excess(1) + k_narrowest_holder)
+    narrow_column(rows, k_holder_column, holder - excess(1));
   return join(aligned(rows, excess(2) > 0 ? 1 : 2), "\n") + "\n";
 }
 

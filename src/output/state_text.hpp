@@ -29,7 +29,8 @@ std::string mark_json(const LockName& lock, const std::string& store, const std:
                       const std::optional<Mark>& mark);
 
 // The text of `klock list`: an aligned table with the header line NAME STATE HOLDER SINCE LEFT WAITERS.
-// Returns "" if there are no locks. To fit into `width`, unless that is 0, it shortens SINCE and then HOLDER.
+// Returns "" if there are no locks. To fit into `width`, unless that is 0, it shortens SINCE, drops LEFT, and
+// cuts HOLDER.
 std::string list_text(const std::vector<LockState>& states, std::size_t width = 0);
 
 }  // namespace klock

@@ -20,9 +20,7 @@ std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap) {
   return std::reduce(widths.begin(), widths.end(), gap * (widths.size() - 1));
 }
 
-void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t excess, std::size_t least) {
-  std::size_t width = column_widths(rows)[column];
-  width -= std::min(excess, width - std::min(width, least));
+void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t width) {
   for (TableRow& row : rows) row[column] = fit_to_width(row[column], width);
 }
 

@@ -14,8 +14,8 @@ std::vector<std::size_t> column_widths(const std::vector<TableRow>& rows);
 
 // The width of the lines of aligned(). Precondition: there is a row.
 std::size_t table_width(const std::vector<TableRow>& rows, std::size_t gap);
-// Cuts the cells of `column`, so that it gets up to `excess` narrower, but no narrower than `least`.
-void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t excess, std::size_t least);
+// Cuts the cells of `column` to `width`.
+void narrow_column(std::vector<TableRow>& rows, std::size_t column, std::size_t width);
 
 // Returns one line for each row, without a newline. `gap` is the least number of blanks between two cells.
 // All rows have the same number of cells.

@@ -111,7 +111,8 @@ void narrow_to(std::size_t width, std::vector<TableRow>& rows, std::size_t added
     if (excess() > 0)
       for (TableRow& row : rows) row.erase(row.begin() + static_cast<std::ptrdiff_t>(column));
   const std::size_t host = k_host_column + added;
-  narrow_column(rows, host, excess(), rows.front()[host].size());
+  const std::size_t longest = column_widths(rows)[host];
+  narrow_column(rows, host, longest - std::min(excess(), longest - rows.front()[host].size()));
 }
 
 }  // namespace

@@ -20,14 +20,16 @@ TEST(Findings, TextInColumns) {
   EXPECT_EQ(findings_text({}), "");
 }
 
-TEST(Findings, AreWrappedToATerminalUnlessItIsTooNarrow) {
-  const std::vector<Finding> findings{{Severity::warning, "role",
-                                       "a restart of this server would lose all of its locks",
-                                       "set appendonly yes"}};
+TEST(Findings, AreWrappedToATerminalButKeepCommandsWhole) {
+  const std::vector<Finding> findings{
+      {Severity::warning, "role", "a restart of this server would lose all of its locks",
+       "ask the owner; ACL SETUSER u +evalsha +eval +exists +zadd +zcard; or else; wait"}};
   EXPECT_EQ(findings_text(findings, 45),
             "WARNING  role  a restart of this server would\n"
             "               lose all of its locks\n"
-            "               remedy: set appendonly yes\n");
+            "  remedy: ask the owner;\n"
+            "  ACL SETUSER u +evalsha +eval +exists +zadd +zcard;\n"
+            "  or else; wait\n");
   EXPECT_EQ(findings_text(findings, 44), findings_text(findings));
 }
 

@@ -181,7 +181,7 @@ TEST_F(StateText, ListFitsATerminalAndKeepsNamesWhole) {
   const std::string text = list_text({held}, 80);
   EXPECT_EQ(text.find('\n'), 80U);
   EXPECT_NE(text.find("nightly-import held  root@ip-10-20-30-40."), std::string::npos) << text;
-  EXPECT_NE(list_text({held}, 20).find("nightly-import held  root@ip-10.. "), std::string::npos);
+  EXPECT_NE(list_text({held}, 40).find("pid 123 (import.sh)"), std::string::npos) << "no cut would help";
 }
 
 TEST_F(StateText, OfSeveralServersTellsHowManyHaveIt) {

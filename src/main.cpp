@@ -3,7 +3,7 @@
 #include "cli/parser.hpp"
 #include "util/command_line.hpp"
 #include "util/fatal.hpp"
-#include "util/threads/malloc_arenas.hpp"
+#include "util/threads/parallel.hpp"
 
 #include <exception>
 #include <new>

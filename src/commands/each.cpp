@@ -18,7 +18,7 @@
 #include "flock/file_name.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
-#include "util/threads/malloc_arenas.hpp"
+#include "util/threads/parallel.hpp"
 
 #include <sys/wait.h>
 

@@ -104,24 +104,16 @@ void Dispatcher::ask(Request request, Then then) {
 }
 
 void Dispatcher::read_first_marks() {
-  struct Part {
-    Items items;
-    Result<MarksAtStart> found = {};
-  };
-  const auto parts = std::make_shared<std::vector<Part>>();
-  for (Items& items : schedule_.begin_reading_marks()) parts->push_back({std::move(items)});
+  const std::vector<Items> parts = schedule_.begin_reading_marks();
   MarkStore* const host = invocation_.move_check ? invocation_.move_check->host_marks_to_check() : nullptr;
-  const auto left = std::make_shared<std::size_t>(parts->size());
-  for (Part& part : *parts)
-    invocation_.tasks.run(
-        [this, &part, host, extends = can_extend_] {
-          part.found = read_marks_at_start(batch_, context_, part.items, extends, host, interrupt_);
-        },
-        [this, parts, left] {
-          if (--*left > 0) return;
-          for (const auto& [items, found] : *parts)
-            if (!on_first_marks(items, found)) return;
-        });
+  const auto read = [this, host, extends = can_extend_](const Items& items) {
+    return read_marks_at_start(batch_, context_, items, extends, host, interrupt_);
+  };
+  ask([parts, read] { return for_each_part(parts, read); },
+      [this, parts](const auto& found) {
+        for (std::size_t i = 0; i < parts.size(); ++i)
+          if (!on_first_marks(parts[i], found[i])) return;
+      });
 }
 
 // Returns false if the schedule has not got the marks.

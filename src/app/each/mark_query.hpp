@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/each/batch.hpp"
+#include "util/threads/parallel.hpp"
 
 namespace klock {
 
@@ -16,6 +17,14 @@ Status for_marks(const Batch& batch, const Context& context, const std::vector<M
     return names.empty() ? Status() : request(*store, names, k_never);
   return in_parts(batch.store_access, batch.store_access.marks, context, names,
                   [&](const auto& some, Instant deadline) { return request(*store, some, deadline); });
+}
+
+// Returns the result of `request` for each of `parts`; see items_of_requests().
+template <class Request>
+auto for_each_part(const std::vector<Items>& parts, const Request& request) {
+  std::vector<std::invoke_result_t<Request, Items>> results(parts.size());
+  in_parallel(parts.size(), [&](std::size_t i) { results[i] = request(parts[i]); });
+  return results;
 }
 
 // See MarkStore::clear_marks().

@@ -9,7 +9,6 @@
 #include "util/exit_status.hpp"
 #include "util/text/join.hpp"
 #include "util/text/shell_word.hpp"
-#include "util/threads/thread.hpp"
 
 namespace klock {
 namespace {
@@ -23,14 +22,7 @@ Status in_requests(const Batch& batch, const Context& context, const Request& re
   const KeptConnection connection(*context.store);
   for (ItemIndex first = 0; first < batch.texts.size();) {
     const std::vector<Items> parts = items_of_requests(first, batch.texts.size());
-    std::vector<std::invoke_result_t<Request, Items>> results(parts.size());
-    std::vector<Thread> threads(parts.size());
-    for (std::size_t i = 0; i < parts.size(); ++i)
-      if (const auto work = [&, i] { results[i] = request(parts[i]); };
-          i + 1 == parts.size() || threads[i].start(work) != 0)
-        work();
-    for (Thread& thread : threads) thread.join();
-    for (auto& result : results) {
+    for (const auto& result : for_each_part(parts, request)) {
       KLOCK_CHECK(result);
       then(*result);
     }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """`klock each` takes locks ahead, writes marks behind, and keeps the log for what has gone wrong."""
 import json
+import os
 import pathlib
 import re
 import signal
@@ -40,6 +41,14 @@ def test_a_list_that_several_threads_read_has_each_item_in_its_place(anywhere):
     assert states(anywhere, items) == ["done" if item in done else "pending" for item in items]
     assert each.run(anywhere, items, "--max-failures", "1", "-c", "echo $1; test $1 -lt 2").out == "1\n2\n"
     assert each.run(anywhere, items, "--clear").out == f"cleared {len(done) + 1} of 9001 items\n"
+
+
+def test_the_threads_for_a_long_list_have_ended_before_its_first_command(on_local):
+    def threads_during_first_item(count):
+        call = await_output(each.start(on_local, range(count), "--no-sync", "-c", GATED, name=f"of{count}"), ["0"])
+        return len(os.listdir(f"/proc/{call.pid}/task"))
+
+    assert threads_during_first_item(9001) <= threads_during_first_item(2) + 1
 
 
 @three_kinds

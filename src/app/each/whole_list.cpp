@@ -37,9 +37,12 @@ struct ItemStates {
 };
 
 // Only the items without a mark need an inspection.
-Result<ItemStates> read_item_states(const Batch& batch, const Context& context, const Items& items) {
-  KLOCK_TRY(marks, read_all_marks(batch, context, items, {}));
-  ItemStates found{{}, find_refused_items(batch, context, items, marks).error};
+Result<ItemStates> read_item_states(const Batch& batch, const Context& context, const MoveCheck& move_check,
+                                    const Items& items) {
+  KLOCK_TRY(stored, read_marks_at_start(batch, context, items, false, move_check.host_marks_to_check(), {}));
+  if (!stored.marked_on_host.empty()) return Unexpected(move_check.marked_on_host(stored.marked_on_host));
+  const ItemMarks& marks = stored.marks;
+  ItemStates found{{}, stored.refused.error};
   Items open;
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!marks[i].is_done) open.push_back(items[i]);
@@ -91,8 +94,7 @@ std::string line_of_item(const Batch& batch, const Context& context, ItemIndex i
 
 PlannedWork planned_work(const Batch& batch, const Context& context) {
   const EachRequest& request = batch.request;
-  PlannedWork work{
-      .request = request, .lock = batch.names.batch(), .key = batch.key, .has_dispatcher = !request.dry_run};
+  PlannedWork work{.request = request, .lock = batch.names.batch(), .key = batch.key, .is_batch = true};
   work.clear_command =
       context.command("each", "--clear " +
                                   (request.once_key ? "--once " + shell_word(*request.once_key) + ' ' : "") +
@@ -125,11 +127,12 @@ PlannedWork planned_work(const Batch& batch, const Context& context) {
 
 Status print_item_states(const Batch& batch, const Context& context) {
   const KeptConnection connection(*context.store);
-  KLOCK_CHECK(MoveCheck(context, planned_work(batch, context)).run({}));
+  MoveCheck move_check(context, planned_work(batch, context));
+  KLOCK_CHECK(move_check.run({}));
   std::vector<StoredState> states;
   std::optional<Error> refusal;
   KLOCK_CHECK(in_requests(
-      batch, context, [&](const Items& some) { return read_item_states(batch, context, some); },
+      batch, context, [&](const Items& some) { return read_item_states(batch, context, move_check, some); },
       [&](const ItemStates& found) {
         states.insert(states.end(), found.states.begin(), found.states.end());
         if (!refusal) refusal = found.refusal;

@@ -134,7 +134,7 @@ Result<std::optional<Error>> MoveCheck::check_marks(Interrupt interrupt) {
   KLOCK_TRY(marks, context_.store->marks());
   KLOCK_TRY(found, marks->read_marks(names, context_.deadline(), interrupt));
   if (found[0]) return std::nullopt;
-  is_left_to_batch_ = may_be_marked_ && work_.has_dispatcher && found[1];
+  is_left_to_batch_ = may_be_marked_ && work_.is_batch && found[1];
   if (may_be_marked_ && !is_left_to_batch_) {
     KLOCK_TRY(marked, work_.find_marked_on_host(*host_, interrupt));
     if (!marked.empty()) return marked_on_host(marked);

@@ -21,7 +21,7 @@ struct PlannedWork {
   std::function<bool(const Context& host)> may_be_marked_on_host = {};  // quick; the server is not asked
   // Names some pending work that the default store `host` would skip; "": there is none.
   std::function<Result<std::string>(const Context& host, Interrupt)> find_marked_on_host = {};
-  bool has_dispatcher = false;
+  bool is_batch = false;
 };
 
 class MoveCheck {
@@ -37,7 +37,7 @@ class MoveCheck {
   bool has_refused() const { return has_refused_; }
 
   // Reading all marks twice would slow each invocation down after a move. So once the server has a witness,
-  // run() leaves the look at the default store to the dispatcher. This is that store then, and otherwise
+  // run() leaves the look at the default store to the batch. This is that store then, and otherwise
   // nullptr.
   MarkStore* host_marks_to_check() const {
     return is_left_to_batch_ ? host_->store->facets().marks : nullptr;

@@ -40,7 +40,10 @@ Status in_parts(StoreAccess& access, RequestSize& size, const Context& context,
   for (auto next = all.begin(); next != all.end();) {
     const StoreTurn turn(access, context);
     const auto end = next + std::min(all.end() - next, static_cast<std::ptrdiff_t>(size.get()));
-    const std::vector<Element> part(std::exchange(next, end), end);
+    const auto first = std::exchange(next, end);
+    const bool is_whole = end - first == std::ssize(all);  // a copy would lengthen the turn
+    const std::vector<Element> copy(first, is_whole ? first : end);
+    const std::vector<Element>& part = is_whole ? all : copy;
     const Instant begun = BootClock::now(), deadline = turn.deadline();
     const Status done = request(part, deadline);
     size.note(part.size(), BootClock::now() - begun, deadline - begun, !done);

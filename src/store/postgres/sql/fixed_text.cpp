@@ -3,8 +3,9 @@
 
 namespace klock::postgres {
 
+// The function returns the value, which may be long, so the query has no column.
 Statement set_local(const std::string& name, std::string value) {
-  return {"SELECT set_config($1, $2, true)", {name, std::move(value)}};
+  return {"SELECT FROM set_config($1, $2, true)", {name, std::move(value)}};
 }
 
 // After a cancelled FETCH the cursor stays in the session. The next DECLARE then fails within BEGIN, which

@@ -67,8 +67,8 @@ def parse():
         parser.error("--runs needs --ratios or --readme")
     if options.beside and not {"each", "rates", "calls", "marks", "lists", "files"}.issuperset(options.measures):
         parser.error("--beside goes only with the ratios, each, rates, calls, marks, lists and files")
-    if not options.ratios and "each" in (options.measures or MEASURES) and not each_items.has_gnu_parallel():
-        parser.error("the measure each needs GNU parallel (Debian: parallel)")
+    if not options.ratios and {"each", "rates"} & set(options.measures or MEASURES) and not each_items.has_gnu_parallel():
+        parser.error("the measures each and rates need GNU parallel (Debian: parallel)")
     if not os.access(options.klock, os.X_OK):
         parser.error(f"no klock at {options.klock}: build the preset release, or use --klock")
     return options

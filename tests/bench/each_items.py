@@ -134,7 +134,6 @@ def each(bench, report):
     with postgres_server(bench, max_connections=100, log_connections=1) as database:
         calls = {store: [bench.binaries[KLOCK], "each", "-q", "--url", url] for store, url in urls_of(bench, database).items()}
         former = {f"{FORMER}, {store}": [bench.binaries[FORMER], *call[1:]] for store, call in calls.items() if FORMER in bench.binaries}
-        for width in 1, 4:
-            new_items(bench, report, calls | former, width)
+        new_items(bench, report, calls | former, 4)
         done_items(bench, report, calls | former)
         changed_and_cleared_items(bench, report, calls, database)

@@ -15,7 +15,7 @@ from report import text as number
 END = "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("idle", "latency", "each", "rates", "calls")  # beside the ratios
+MEASURES = ("idle", "latency", "rates", "calls")  # beside the ratios
 
 
 def markdown(head, rows, figures_right=False):
@@ -61,24 +61,26 @@ TABLES = {
         "the Lock of redis-py": "a run, redis-py"}),
     "hand-over": Table("ratios", "tool", {"ms": "figure"}, {
         label: f"hand-over, {name}" + ", 1 waiter" * (name == "PostgreSQL") for _, label, name in LOCKS}),
-    "items": Table("each-new-1", "tool", {"items a second": "items/s"}, {
+    "items": Table("rates-true", "tool", {"items a second": "items/s", "rate against xargs": "x xargs"}, {
         "xargs": "xargs",
+        "**klock, local store**": "klock, local",
+        "**klock, Redis**": "klock, Redis",
+        "**klock, PostgreSQL**": "klock, PostgreSQL",
         "rush `--continue`": "rush",
         "make": "make",
-        "**klock, Redis**": "Redis",
-        "**klock, local store**": "local",
-        "**klock, PostgreSQL**": "PostgreSQL",
         "GNU parallel `--joblog`, started from dash": "parallel, dash",
         "GNU parallel `--joblog`, started from bash": "parallel, bash"}),
     "rates": Table("rates", "items", STORES, {
-        "`true`": "true",
         "a shell that writes a small file": "a small file",
         "`true`, with `--max-args 100`": "--max-args 100"}),
     "distant-rates": Table("rates", "round trip", {"Redis": "Redis", "PostgreSQL": "PostgreSQL"}, {
         "2 ms": "true, 2 ms away",
         "20 ms": "true, 20 ms away"}),
     "done": Table("rates-done", "store", {"a later pass, ms": "ms", "rate against make": "x make",
-                                          "`--dry-run`, ms": "--dry-run, ms", "`--clear`, ms": "--clear, ms"}, KLOCK_ON),
+                                          "`--dry-run`, ms": "--dry-run, ms", "`--clear`, ms": "--clear, ms",
+                                          "its time against `find -delete`": "x find -delete"}, KLOCK_ON),
+    "costs": Table("rates-costs", "batch", {"bytes to and from Redis for an item": "bytes an item",
+                                            "rate beside a slow disk, against `--no-sync`": "x --no-sync"}, {"klock": "klock"}),
     "calls": Table("calls-near", "store", {"1 invocation, s": "calls: 1", "4 invocations, s": "calls: 4",
                                            "20 invocations, s": "calls: 20"}, KLOCK_ON),
     "distance": Table("latency", "Redis", {"round trips before the command": "round trips before", "round trips after": "round trips after",
@@ -138,7 +140,7 @@ def headline(page: str) -> str:
         figures = dict(cells_on(page, name))
         return [f"{figures[label]} ms" for _, label, _ in LOCKS]
 
-    rates = dict(cells_on(page, "items"))
+    rates = {tool: rate for tool, rate, *_ in cells_on(page, "items")}
     locks = markdown(("servers on loopback", *(column for column, _, _ in LOCKS)),
                      [["lock, run `true`, release", *times("run")],
                       ["from the end of one job to the start of the next", *times("hand-over")]])

@@ -29,7 +29,7 @@ def self_test():
         results[table.measure]["rows"] += [{"": row, **dict.fromkeys(table.columns.values(), 7)} for row in table.rows.values()]
     page = "".join(f"<!-- {name} -->\n\n{table.text(results)}\n\n{readme.END}\n" for name, table in readme.TABLES.items())
     assert not list(differences(page))
-    for right, wrong in (("<!-- idle -->", ""), ("| make | 7 |\n", ""), ("| make |", "| ninja |"), ("items a second", "items"),
+    for right, wrong in (("<!-- idle -->", ""), ("| make | 7 | 7 |\n", ""), ("| make |", "| ninja |"), ("items a second", "items"),
                          ("| make | 7 |", "| make | 7; 8 |"), ("| make | 7 |", "| make | - |")):
         assert len(list(differences(page.replace(right, wrong)))) == 1, wrong
 

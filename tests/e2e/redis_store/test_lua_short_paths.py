@@ -127,9 +127,10 @@ def test_runs_store_the_same_values_on_both_paths(compare_paths):
 
 
 def test_marked_runs_and_items_store_the_same_values_on_both_paths(compare_paths):
-    with compare_paths(short_calls=7) as klock:
+    with compare_paths(short_calls=8) as klock:
         assert [klock.run("run", "--once", "k", "n", "echo").out for _ in range(2)] == ["\n", ""]
-        assert each.run(klock, "abc", "test", "b", "!=").status == 123
+        # Items that end together share one call, which a failed item would make a long one.
+        assert [each.run(klock, items, "test", "b", "!=").status for items in ("a", "b", "cde")] == [0, 123, 0]
 
 
 def test_a_script_s_hold_and_a_detached_hold_store_the_same_values_on_both_paths(compare_paths):

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Turns calls of one script for different locks into one call of scripts/many.lua, which costs the link and
-// the server less than half as much. A Cluster cannot take that call, as its keys lie in different slots.
+// the server much less. A Cluster cannot take that call, as its keys lie in different slots.
 #pragma once
 
 #include "store/redis/client/client.hpp"

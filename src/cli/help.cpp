@@ -4,6 +4,8 @@
 #include "cli/options.hpp"
 #include "config/setting_table.hpp"
 #include "config/values/value_forms.hpp"
+#include "output/display_width.hpp"
+#include "util/text/join.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -30,13 +32,7 @@ std::string help_row(std::string_view label, std::string_view text) {
     row.append("\n").append(k_column, ' ');
   else
     row.resize(k_column, ' ');
-  while (k_column + text.size() > k_help_width) {
-    const std::size_t space = text.rfind(' ', k_help_width - k_column);
-    if (space == std::string_view::npos) break;
-    row.append(text.substr(0, space)).append("\n").append(k_column, ' ');
-    text.remove_prefix(space + 1);
-  }
-  return row.append(text) + '\n';
+  return row + join(wrapped(text, k_help_width - k_column), '\n' + std::string(k_column, ' ')) + '\n';
 }
 
 // Whether the help of a subcommand lists `option` by name only, because `klock --help` explains it. The

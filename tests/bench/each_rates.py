@@ -37,17 +37,16 @@ def rate(bench: Bench, case: Case, items: int, *tool: str) -> float:
 
 
 def rows_of(bench: Bench, case: Case, urls: dict[str, str]) -> list[list[str | float]]:
-    binaries = bench.binaries
     rates: dict[tuple[str, str], list[float]] = {}
     floor = []
     for _ in range(3):
         floor.append(rate(bench, case, 2000, "xargs", "-n1"))
-        for who, klock in binaries.items():
+        for who, klock in bench.binaries.items():
             for store, url in urls.items():
                 rates.setdefault((who, store), []).append(
                     rate(bench, case, case.items, klock, "each", "-q", "--url", url, *case.options, next(NAMES)))
     return [[case.label + f", {FORMER}" * (who == FORMER), statistics.median(floor),
-             *(median_ratio(rates[who, store], floor) if store in urls else "-" for store in STORES)] for who in binaries]
+             *(median_ratio(rates[who, store], floor) if store in urls else "-" for store in STORES)] for who in bench.binaries]
 
 
 def beside_peers(bench: Bench, report: Report, urls: dict[str, str]) -> None:

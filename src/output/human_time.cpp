@@ -37,7 +37,7 @@ std::string day_and_time(std::int64_t wall_ms, std::int64_t now_ms) {
   if (time.empty()) return "-";
   std::string date = time.substr(0, 10);
   if (local_time(now_ms).starts_with(date)) return "today" + time.substr(10, 6);
-  if (Milliseconds(now_ms - wall_ms) > std::chrono::days(180)) return date;
+  if (std::chrono::milliseconds(now_ms - wall_ms) > std::chrono::days(180)) return date;
   const std::string months = "JanFebMarAprMayJunJulAugSepOctNovDec";
   return months.substr(3 * (leading_number<std::size_t>(time.substr(5)) - 1), 3) + " " +
          std::to_string(leading_number<int>(time.substr(8))) + time.substr(10, 6);

@@ -13,6 +13,7 @@
 #include "flock/flock_file.hpp"
 #include "flock/keeper_socket.hpp"
 #include "flock/lock_probe.hpp"
+#include "lease/wait_loop.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
 #include "util/files/byte_locks.hpp"

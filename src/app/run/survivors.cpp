@@ -6,6 +6,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "proc/survivors.hpp"
+#include "supervise/signals.hpp"
 #include "util/interrupt.hpp"
 #include "util/system_calls.hpp"
 

@@ -30,9 +30,8 @@ MarkOfLock new_record(const MarkName& work, std::string key, Duration life, Mark
 
 }  // namespace
 
-bool Witness::is_due(Duration life) const {
-  return !context_.store->capabilities().host_only &&
-         (!memo_ || !is_up_to_date(*memo_, life - std::min(life, k_least_margin)));
+bool Witness::is_due() const {
+  return !context_.store->capabilities().host_only && BootClock::now() >= next_keep_;
 }
 
 // The id of a witness that lasts long enough, or "".
@@ -63,6 +62,7 @@ void Witness::keep(Duration life, Instant deadline, Interrupt interrupt) {
   is_stored_ = id && !id->empty();
   if (is_stored_) memo_->witness = *id;
   memo_->until_wall_ms = until_ms;
+  next_keep_ = BootClock::now() + slack_of(life) + k_least_margin;
 }
 
 void Witness::write_memo() const {
@@ -79,7 +79,7 @@ void Witness::write_memo() const {
 void keep_witness(const Context& context, const MarkName& work, Duration life, bool is_new, Instant deadline,
                   Interrupt interrupt) {
   Witness witness(context, work);
-  if (!witness.is_due(life)) return;
+  if (!witness.is_due()) return;
   const auto memo = is_new ? std::nullopt : host_context(context).store->facets().host->memo(work.lock);
   if (memo && memo->key == work.key && memo->store == context.store->describe() && is_up_to_date(*memo, life))
     return;

@@ -21,8 +21,8 @@ class Witness {
  public:
   Witness(const Context& context, MarkName work) : context_(context), work_(std::move(work)) {}
 
-  // Whether marks that last for `life` from now need keep(). Does not block.
-  bool is_due(Duration life) const;
+  // Whether marks need keep(): at first, and again at least a minute after it has returned. Does not block.
+  bool is_due() const;
   // Makes up to four requests. After the first call it creates no witness, as that would hide a loss.
   void keep(Duration life, Instant deadline, Interrupt interrupt);
   // Call it after keep(). Blocks for as long as the state directory does.
@@ -35,6 +35,7 @@ class Witness {
   const MarkName work_;
   std::optional<Memo> memo_;  // of the last keep()
   bool is_stored_ = false;    // that call has found or set the witness of `memo_`
+  Instant next_keep_{};
 };
 
 // All steps of a Witness for the mark of a run. Asks the server only if the memo is not up to date, or if

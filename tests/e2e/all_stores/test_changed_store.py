@@ -14,6 +14,7 @@ from support.proc import wait_until
 from support.records import jobs
 from support.rights import KEYS, rights
 from support.runner import NOBODY
+from support.servers import Proxy
 from support.users import shell
 
 sites = every_kind.sites
@@ -217,6 +218,12 @@ def test_a_mark_that_has_expired_or_was_cleared_is_no_loss(local, remote, server
     assert work(remote) == (0, out, "")
     assert (remote.run("once", "clear", "n", "k") if work is run else each.run(remote, "ab", "--clear")).status == 0
     assert len(server.client().keys("*witness")) == 1 and work(remote) == (0, out, "")
+
+
+@servers
+def test_a_batch_ends_although_its_marks_expire_sooner_than_the_server_answers(local, server):
+    with Proxy(server, latency=0.02) as proxy:
+        assert batch(with_env(local, KLOCK_URL=server.url.replace(f":{server.port}", f":{proxy.port}")), "--once-ttl", "5ms") == (0, "a\nb\n", "")
 
 
 @servers

@@ -152,8 +152,9 @@ def test_a_signal_during_the_release_of_an_item_does_not_cost_its_mark(on_postgr
 
 
 def test_a_mark_that_cannot_be_written_ends_the_call(on_local, local_directory):
-    done = each.run(on_local, "abc", "-c", f"echo $1; mkdir {local_directory}/klock:n:a%0Adone.once || sleep 1")
-    assert (done.status, done.out) == (74, "a\nb\n") and "not confirmed" in done.err
+    """With --max-failures an item waits for the mark before it, so that its start does not race with the flush."""
+    done = each.run(on_local, "abc", "--max-failures", "9", "-c", f"echo $1; mkdir -p {local_directory}/klock:n:a%0Adone.once")
+    assert (done.status, done.out) == (74, "a\n") and "not confirmed" in done.err
 
 
 @pytest.mark.every_case

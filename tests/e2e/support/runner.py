@@ -41,7 +41,8 @@ class Running:
     def __init__(self, argv, env, directory, number, stdin=None, **options):
         self.argv = argv
         self._out, self._err = (os.path.join(directory, f"{number}.{kind}") for kind in ("out", "err"))
-        out = options.pop("stdout", None) or open(self._out, "wb")
+        # As by >>, because klock refuses marked work under > unless it can tell from the file's path that it is temporary.
+        out = options.pop("stdout", None) or open(self._out, "wb", opener=lambda path, flags: os.open(path, flags | os.O_APPEND, 0o666))
         err = options.pop("stderr", None) or open(self._err, "wb")
         self.started = time.monotonic()
         self.popen = subprocess.Popen(argv, env=env, stdin=stdin or subprocess.DEVNULL, stdout=out, stderr=err,

@@ -18,7 +18,7 @@ def open_store(request, kind, env):
     """An empty store of that kind. Its `klock` and its server get the variables `env`."""
     fixture = request.getfixturevalue
     if kind == "default":
-        store = DefaultStore(fixture("host"))
+        store = DefaultStore(fixture("host"), fixture("make_redis"))
     elif kind == "local":
         store = Files(fixture("on_local"), fixture("local_directory"), ["*"])
     elif kind == "redis":
@@ -78,9 +78,9 @@ class Files:
 class DefaultStore(Files):
     """`klock` is of an ordinary user, and `other_users` are root and another ordinary user."""
 
-    def __init__(self, host):
+    def __init__(self, host, make_redis):
         super().__init__(host.nobody, host.path("/"), ["run/lock/*", "var/lib/klock*", "var/lib/work/home*"])
-        self.other_users = host.root, host.daemon
+        self.other_users, self.start_redis = (host.root, host.daemon), make_redis
 
 
 class Redis:

@@ -4,7 +4,7 @@ check() asks today's klock. Checks that change the store keep to the names of th
 import json
 import re
 
-from . import each
+from . import dumps, each
 from .accounts import with_env
 from .records import jobs, story
 from .runner import let_go
@@ -223,6 +223,40 @@ class Witness:
 
     def check(store, made):
         assert [[entry["type"], entry["key"], entry.get("note")] for entry in Witness.entries(store.klock)] == made
+
+
+@fact
+class MemoOfAServer:
+    """Only the default store has one."""
+
+    def make(store):
+        needs(store.klock, "dump", "--record-output")
+        if not store.other_users:
+            return None
+        server = store.start_redis()
+        do(with_env(store.klock, KLOCK_URL=server.url), "run", "--once", "k", "payroll", "true")
+        return server.port
+
+    def check(store, port):
+        if not store.other_users:
+            return
+        assert f":{port}" in do(store.klock, "run", "--once", "k", "payroll", "true", status=78).err
+        do(store.klock, "run", "--once", "later", "payroll", "true")
+
+
+@fact
+class MarkWithLongName:
+    """PostgreSQL cuts the name and the key in their columns, and a dump needs them whole."""
+    NAME, KEY = "\u00e9" * 80, "\u00fc" * 80
+
+    def make(store):
+        needs(store.klock, "dump", "--record-output")
+        do(store.klock, "run", "--once", MarkWithLongName.KEY, MarkWithLongName.NAME, "true")
+
+    def check(store, _):
+        name, key = MarkWithLongName.NAME, MarkWithLongName.KEY
+        assert (name, key) in dumps.marks(dumps.dump(store.klock))
+        assert do(store.klock, "run", "--once", key, name, "echo", "ran").out == ""
 
 
 @fact

@@ -58,7 +58,7 @@ def test_each_fact_of_a_sample_is_found(store_at, sample):
 
 
 # These are about what a dump leaves out, or about the host and its users.
-NOT_DUMPED = {"LogAndStatistics", "LogOfItems", "Results", "MaintenanceHold", "UsersOfAHost", "Witness"}
+NOT_DUMPED = {"LogAndStatistics", "LogOfItems", "Results", "MaintenanceHold", "UsersOfAHost", "Witness", "MemoOfAServer"}
 MOVES = [pytest.param(sample, kind, id=f"{name}-to-{kind}", marks=[] if name.startswith("0.7.0") else [pytest.mark.deep])
          for name, sample in STORES.items() for kind in snapshots.KINDS]
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Finds the secrets of the URLs in a text. Both results go into the names of items, and so are stored
-// formats. The functions are pure.
+// formats. The functions are pure, and take linear time.
 #pragma once
 
 #include <string>

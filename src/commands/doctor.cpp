@@ -2,6 +2,7 @@
 // `klock doctor`: checks whether locks are safe with this store, these settings and this system.
 #include "app/context.hpp"
 #include "app/locking/lease_advice.hpp"
+#include "app/marks/disk_flush.hpp"
 #include "app/moves/move_check.hpp"
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
@@ -78,18 +79,21 @@ void add_password_warnings(const RawValues& flags, std::vector<Finding>& finding
 }
 
 // Adds findings for what a container or an old kernel may deny klock, whichever store is used.
-void add_system_findings(const LockStore& store, std::vector<Finding>& findings) {
+void add_system_findings(const Context& context, std::vector<Finding>& findings) {
   const auto lacks = [&](Severity severity, const std::string& what, const char* remedy) {
     findings.push_back({severity, "kernel", what, remedy});
   };
   if (const auto token = random_hex128(); !token)
     lacks(Severity::danger, token.error().what + ": no lock can be taken", "allow getrandom(2)");
-  if (const int code = store.capabilities().leases ? ParkedThread().reserve() : 0; code != 0)
+  if (const int code = context.store->capabilities().leases ? ParkedThread().reserve() : 0; code != 0)
     lacks(Severity::danger,
           std::string("cannot start a thread: ") + std::strerror(code) + ": no lease can be renewed",
           k_thread_hint);
   if (!label_hold("doctor"))
     lacks(Severity::warning, "no memfd_create(2): klock acquire cannot start a keeper", "allow it");
+  if (context.settings.sync.value && !check_flush_allowed())
+    lacks(Severity::warning, "no syncfs(2): --once and klock each cannot flush the disks, and do not start",
+          "allow it, or write sync = false into klock.toml");
   if (!is_our_proc())
     findings.push_back({Severity::warning, "processes",
                         "/proc does not show them: a stop misses what a command runs in other process groups",
@@ -125,7 +129,7 @@ int doctor(const DoctorRequest& request) {
   for (const StoreDoubt& doubt : settings.doubts)
     findings->push_back({Severity::danger, "settings", doubt.what + "; klock refuses to run", doubt.hint});
   add_password_warnings(request.flags, *findings);
-  add_system_findings(*context->store, *findings);
+  add_system_findings(*context, *findings);
   for (Finding& finding : *findings) finding.remedy = context->completed_hint(finding.remedy);
   const std::string text =
       request.json ? findings_json(*findings) : findings_text(*findings, width_if_terminal(STDOUT_FILENO));

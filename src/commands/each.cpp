@@ -36,17 +36,22 @@ void plan_invocation(Plan& plan, const EachRequest& request) {
   plan.is_invocation = true;
 }
 
+Status prepare_output_dir(const Run& run, Batch& batch) {
+  const std::optional<std::string>& directory = batch.request.output_dir;
+  if (!directory) return {};
+  KLOCK_CHECK(OutputFile::make_directory(*directory));
+  if (!records_output(run.settings)) batch.stored_directory = real_path(*directory);
+  return {};
+}
+
 // Returns false after it has reported a failure, which counts as one of --output would.
-bool prepare_output_dir(Run& run, Batch& batch) {
-  const EachRequest& request = batch.request;
-  if (!request.output_dir) return true;
-  if (const Status made = OutputFile::make_directory(*request.output_dir); !made) {
-    run.outcome.failed(made.error(), run.context().fail(request.name, made.error()));
-    record_failed_start(run);
-    return false;
-  }
-  if (!records_output(run.settings)) batch.stored_directory = real_path(*request.output_dir);
-  return true;
+bool prepare_disks(Run& run, Batch& batch) {
+  Status ready = run.settings.sync.value ? check_flush_allowed() : Status();
+  if (ready) ready = prepare_output_dir(run, batch);
+  if (ready) return true;
+  run.outcome.failed(ready.error(), run.context().fail(batch.request.name, ready.error()));
+  record_failed_start(run);
+  return false;
 }
 
 // An invocation that has joined its caller's hold is seen as that hold.
@@ -131,7 +136,7 @@ Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
 Status invocation_steps(Run& run, Batch& batch) {
   const KeptConnection connection(*run.context().store);
   KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) { plan_invocation(plan, batch.request); }));
-  if (!can_start || !prepare_output_dir(run, batch)) return {};
+  if (!can_start || !prepare_disks(run, batch)) return {};
   run.plan.move_check = std::make_unique<MoveCheck>(run.context(), planned_work(batch, run.context()));
   KLOCK_TRY(marks, run.context().store->marks());
   KLOCK_TRY(of_this_host, marks->exclude_other_hosts({batch.names.batch(), batch.key}));

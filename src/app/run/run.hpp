@@ -97,9 +97,9 @@ struct Work {
   std::optional<std::string> output = {};        // is stored for a failure, in place of the end of --output
 };
 
-// For --once, under the locks: checks that the mark could be written and is in no other state directory,
-// and sets Run::flush, except with --no-sync. Otherwise releases the locks, reports the failure, and returns
-// false.
+// For --once, under the locks: checks that the mark could be written and is in no other state directory.
+// Except with --no-sync, checks that the disks could be flushed, and sets Run::flush. If a check fails,
+// releases the locks, reports the failure, and returns false.
 Result<bool> prepare_mark(Run& run);
 
 // For report_work(): a run with --once gets status 0 only if its mark is stored.

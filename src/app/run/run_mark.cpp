@@ -28,7 +28,8 @@ Result<bool> prepare_mark(Run& run) {
   if (!run.request.once) return true;
   KLOCK_TRY(marks, run.context().store->marks());
   const Claim& claim = run.plan.claims.front();
-  const Status prepared = marks->prepare_marks();
+  Status prepared = marks->prepare_marks();
+  if (prepared && run.settings.sync.value) prepared = check_flush_allowed();
   if (const Status ready = prepared ? check_other_marks(run.context(), claim.lock, *claim.once) : prepared;
       !ready) {
     run.command.reset();

@@ -42,7 +42,7 @@ def successor(kind, request):
 @pytest.fixture
 def slow_disk(anywhere, preload):
     """klock whose flush waits for the file "flushed"; see support/odd_disk.c."""
-    anywhere.env.update(preload("e2e/support/odd_disk.c"), ODD_DISK=anywhere.directory)
+    anywhere.env.update(preload("e2e/support/odd_disk.c"), ODD_DISK=anywhere.directory, ODD_FILES=anywhere.directory)
     yield anywhere
     anywhere.let("flushed")
 

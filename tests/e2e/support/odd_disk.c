@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
-// For LD_PRELOAD: syncfs(2) of a directory below $ODD_DISK creates the file "flushing", and waits until the
-// file "flushed" exists. It then fails with EIO if that file is not empty. sync(2) adds a line to
-// $ODD_SYNC/flushing, and waits for $ODD_SYNC/flushed.
+// For LD_PRELOAD. The files that follow are in the directory $ODD_FILES.
+// - syncfs(2) of the file system of $ODD_DISK adds its pid to the file "flushing", and waits until the file
+//   "flushed" exists. It then fails with EIO if that file is not empty.
+// - statx(2) of the path "slow" does the same with "looking" and "looked", but never fails.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -12,31 +13,30 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int syncfs(int fd) {
-  char link[64];
-  char path[4096] = "";
-  snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-  const char* const disk = getenv("ODD_DISK");
-  if (readlink(link, path, sizeof path - 1) < 0 || disk == NULL || strncmp(path, disk, strlen(disk)) != 0)
-    return (int)syscall(SYS_syncfs, fd);
-  close(open("flushing", O_WRONLY | O_CREAT, 0644));
-  struct stat result;
-  while (stat("flushed", &result) != 0) usleep(10000);
-  errno = EIO;
-  return result.st_size == 0 ? 0 : -1;
-}
-
-void sync(void) {
-  const char* const directory = getenv("ODD_SYNC");
-  if (directory == NULL) {
-    syscall(SYS_sync);
-    return;
-  }
+// Returns the size of the file `end`.
+static off_t stall(const char* begin, const char* end) {
   char path[4096];
-  snprintf(path, sizeof path, "%s/flushing", directory);
+  snprintf(path, sizeof path, "%s/%s", getenv("ODD_FILES"), begin);
   const int file = open(path, O_WRONLY | O_CREAT | O_APPEND, 0644);
   dprintf(file, "%d\n", getpid());
   close(file);
-  snprintf(path, sizeof path, "%s/flushed", directory);
-  while (access(path, F_OK) != 0) usleep(10000);
+  snprintf(path, sizeof path, "%s/%s", getenv("ODD_FILES"), end);
+  struct stat result;
+  while (stat(path, &result) != 0) usleep(10000);
+  return result.st_size;
+}
+
+int syncfs(int fd) {
+  const char* const path = getenv("ODD_DISK");
+  struct stat disk, file;
+  if (path == NULL || stat(path, &disk) != 0 || fstat(fd, &file) != 0 || file.st_dev != disk.st_dev)
+    return (int)syscall(SYS_syncfs, fd);
+  if (stall("flushing", "flushed") == 0) return 0;
+  errno = EIO;
+  return -1;
+}
+
+int statx(int directory, const char* path, int flags, unsigned mask, struct statx* result) {
+  if (strcmp(path, "slow") == 0) stall("looking", "looked");
+  return (int)syscall(SYS_statx, directory, path, flags, mask, result);
 }

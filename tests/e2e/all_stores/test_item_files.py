@@ -9,7 +9,7 @@ import pytest
 from support import each, every_kind
 from support.each import await_output, states
 from support.every_kind import on
-from support.proc import wait_until
+from support.proc import holds_for, wait_until
 from support.records import story
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
@@ -42,6 +42,33 @@ def test_another_file_under_a_done_name_fails_until_it_is_cleared_or_only_the_na
     assert loads(anywhere, "") == (0, "") and story(anywhere)[0] == "failed", "the old mark does not end the failure"
     assert loads(anywhere, "a", "--once", "done") == (0, "") and story(anywhere)[0] == "ok"
     assert each.run(anywhere, "a", "--clear").status == 0 and loads(anywhere, "a") == (0, "tuesday")
+
+
+def start_slow_look(klock, preload):
+    """The look at the item's file lasts until the file "looked" exists; see support/odd_disk.c."""
+    write(klock, "slow", "monday")
+    call = each.start(klock, ["slow"], each.ECHO, env={**preload("e2e/support/odd_disk.c"), "ODD_FILES": klock.directory})
+    wait_until(pathlib.Path(klock.directory, "looking").exists, what="klock looks at the file")
+    return call
+
+
+@pytest.mark.deep
+def test_an_item_whose_file_hangs_starts_after_five_seconds(on_local, preload):
+    call = start_slow_look(on_local, preload)
+    assert (call.wait(30), call.out) == (0, "slow\n") and call.seconds >= 5
+
+
+@pytest.mark.deep
+def test_a_suspension_during_the_look_at_a_file_does_not_cost_the_mark_its_note(on_local, preload):
+    call = start_slow_look(on_local, preload)
+    call.send(signal.SIGSTOP)
+    assert holds_for(lambda: call.out == "", 6)
+    call.send(signal.SIGCONT)
+    assert holds_for(lambda: call.out == "", 0.5)
+    on_local.let("looked")
+    assert (call.wait(), call.out) == (0, "slow\n")
+    write(on_local, "slow", "tuesday")
+    assert states(on_local, ["slow"]) == ["pending"]
 
 
 @three_kinds

@@ -32,10 +32,15 @@ class FileLook {
     }
   }
 
-  Instant last_progress() {
+  // Whether run() has made no progress for five seconds. Call it when next_check() has come. Time beyond
+  // that does not count, because the process was suspended then, with both threads.
+  bool is_stuck(Instant now) {
+    if (now < next_check_) return false;
+    next_check_ = now + k_check_interval;
     const Locked locked(mutex_);
-    return last_progress_;
+    return ++checks_without_progress_ > k_longest_look / k_check_interval;
   }
+  Instant next_check() const { return next_check_; }
 
   // Returns one element for each path, as far as it is known, and ends run() after its present step.
   std::vector<FileDetails> finish() {
@@ -44,18 +49,23 @@ class FileLook {
   }
 
  private:
+  // An item on a dead mount must still get to its command, which --max-hold can stop.
+  static constexpr Duration k_longest_look = std::chrono::seconds(5);
+  static constexpr Duration k_check_interval = std::chrono::milliseconds(100);
+
   bool put(std::size_t i, const FileDetails& file) {
     const Locked locked(mutex_);
     if (files_.empty()) return false;
     files_[i] = file;
-    last_progress_ = BootClock::now();
+    checks_without_progress_ = 0;
     return true;
   }
 
   const std::vector<std::string> paths_;
   Mutex mutex_;
   std::vector<FileDetails> files_ KLOCK_GUARDED_BY(mutex_);
-  Instant last_progress_ KLOCK_GUARDED_BY(mutex_) = BootClock::now();
+  int checks_without_progress_ KLOCK_GUARDED_BY(mutex_) = 0;
+  Instant next_check_ = BootClock::now() + k_check_interval;
 };
 
 }  // namespace klock

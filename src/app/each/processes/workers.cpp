@@ -17,8 +17,6 @@
 namespace klock {
 namespace {
 
-// An item on a dead mount must still get to its command, which --max-hold can stop.
-constexpr Duration k_longest_look = std::chrono::seconds(5);
 constexpr std::size_t k_most_survivors = 300;  // bytes of their names in the log
 
 std::size_t size_as_argument(std::string_view word) {
@@ -114,8 +112,9 @@ void Workers::look(Worker& worker) {
   in_background(worker, Worker::Stage::looking, {}, task, &Workers::on_looked);
 }
 
-Instant Workers::end_of_look(const Worker& worker) const {
-  return worker.look && !batch_.request.changed ? worker.look->last_progress() + k_longest_look : k_never;
+// --changed cannot do without the file's version.
+bool Workers::has_limited_look(const Worker& worker) const {
+  return worker.look && !batch_.request.changed;
 }
 
 void Workers::on_looked(Worker& worker, Findings& found) {
@@ -216,7 +215,7 @@ void Workers::serve(std::span<const pollfd> fds) {
   for (std::size_t i = 0; i < workers_.size(); ++i) {
     Worker& worker = workers_[i];
     if (fds[i].revents != 0) on_guard_event(worker);
-    if (now < end_of_look(worker)) continue;
+    if (!has_limited_look(worker) || !worker.look->is_stuck(now)) continue;
     worker.awaited.reset();
     Findings so_far;
     on_looked(worker, so_far);
@@ -235,7 +234,8 @@ void Workers::serve(std::span<const pollfd> fds) {
 
 Instant Workers::next_due() const {
   Instant due = std::min(next_resume_, next_unstoppable_check_);
-  for (const Worker& worker : workers_) due = std::min(due, end_of_look(worker));
+  for (const Worker& worker : workers_)
+    if (has_limited_look(worker)) due = std::min(due, worker.look->next_check());
   return due;
 }
 

@@ -63,7 +63,7 @@ class Workers final : public CommandRunner {
                      void (Workers::*then)(Worker&, Findings&));
   void look(Worker& worker);
   void on_looked(Worker& worker, Findings& found);
-  Instant end_of_look(const Worker& worker) const;
+  bool has_limited_look(const Worker& worker) const;
   void on_opened(Worker& worker, Findings& found);
   void launch(Worker& worker);
   Status start_guarded(Worker& worker, CommandOptions options);

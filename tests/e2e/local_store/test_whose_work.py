@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """In the default store, work is not done where its user, or another host, would do it again."""
+import signal
+
 import pytest
 from support import each
 from support.accounts import does, rows, state_of, with_env
@@ -89,6 +91,19 @@ def test_a_host_with_the_same_home_is_refused_while_the_other_runs_that_batch(ho
     assert each.run(node, "ab", "--url", "local:/run/lock/chosen", "printf").out == "ab"
     (host.work / "a").touch()
     assert first.wait() == 0 and each.run(node, "ab", "printf").out == "b"
+
+
+def test_the_command_in_the_refusal_ends_the_lock_of_a_dead_host(host):
+    """NFSv3 keeps that lock, as the frozen invocation does here."""
+    dead = await_output(each.start(other_node(host), "a", "-c", each.GATED), "a")
+    dead.send(signal.SIGSTOP)
+    refused = each.run(host.nobody, "b", "printf")
+    assert refused.status == 78
+    shell(host.nobody, refused.err.partition("if that host is dead, remove its lock with: ")[2])
+    assert each.run(host.nobody, "b", "printf").out == "b"
+    dead.send(signal.SIGCONT)
+    (host.work / "a").touch()
+    assert dead.wait() == 0
 
 
 def test_one_of_the_hosts_that_start_together_runs_the_batch(host):

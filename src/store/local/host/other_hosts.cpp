@@ -6,6 +6,7 @@
 #include "util/files/byte_locks.hpp"
 #include "util/interrupt.hpp"
 #include "util/text/digest.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <sys/stat.h>
 
@@ -38,7 +39,8 @@ bool meets_other_directory(const Fd& file, off_t start, const struct stat& direc
 // Invocations share their locks if they have the same lock directory, or the same cross-user directory.
 Result<Fd> lock_out_other_hosts(const std::string& state_directory, const LockDirectory& locks,
                                 const std::string& key) {
-  Fd file(open((state_directory + "/hosts").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
+  const std::string path = state_directory + "/hosts";
+  Fd file(open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   struct stat own {};
   struct stat common {};
   if (!file || stat(locks.path().c_str(), &own) != 0) return Fd();
@@ -51,11 +53,14 @@ Result<Fd> lock_out_other_hosts(const std::string& state_directory, const LockDi
        try_lock_bytes(file.get(), turn, ByteLock::exclusive) == EAGAIN && BootClock::now() < limit;)
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
   const bool has_other_locks = meets_other_directory(file, start, own);
+  // NFSv3 keeps the locks of a dead host until that host has booted again. A new file has none.
   if (meets_other_directory(file, start + k_range, common) && has_other_locks)
     return failure(ErrorKind::config,
                    "another host runs this batch with the same state directory, " + state_directory +
                        ", but with locks of its own, so items would be done twice",
-                   "use a server (--url); if the hosts have separate lists, give each list its own name");
+                   "use a server (--url); if the hosts have separate lists, give each list its own name; "
+                   "if that host is dead, remove its lock with: rm " +
+                       shell_word(path));
   unlock_bytes(file.get(), turn);
   return file;
 }

@@ -194,6 +194,7 @@ struct DumpRequest {
 
 struct RestoreRequest {
   RawValues flags;
+  std::optional<std::string> file;  // nullopt: standard input
   bool dry_run = false;
 };
 

@@ -375,11 +375,14 @@ Result<DumpRequest> dump_request(const ParsedWords& words) {
 }
 
 Result<RestoreRequest> restore_request(const ParsedWords& words) {
-  if (!words.operands.empty())
-    return usage_error("restore reads the dump from standard input: klock restore <FILE");
+  if (words.operands.size() > 1)
+    return usage_error("restore takes one FILE; for several: cat FILE... | klock restore");
+  if (std::ranges::count(words.operands, "") > 0) return usage_error("the name of the file is empty");
+  std::optional<std::string> file;
+  if (!words.operands.empty() && words.operands.front() != "-") file = words.operands.front();
   for (const std::string option : {"key", "json"})
     if (is_given(words, option)) return usage_error("--" + option + " does not apply to restore");
-  return RestoreRequest{flags_of(words), is_given(words, "dry-run")};
+  return RestoreRequest{flags_of(words), std::move(file), is_given(words, "dry-run")};
 }
 
 Result<StatsRequest> stats_request(const ParsedWords& words) {

@@ -196,13 +196,15 @@ Exit status:
 )";
 
 constexpr std::string_view k_restore_notes =
-    R"(The dump comes from standard input. No mark is removed or shortened, so a
-restore can be repeated, and jobs may run meanwhile.
+    R"(Without FILE, the dump comes from standard input. All of it is checked before
+anything is written. No mark is removed or shortened, so a restore can be
+repeated, and jobs may run meanwhile.
 
 Exit status:
   0         the store has all of the dump
   64        wrong usage, or the store cannot hold a part
   65        the dump is cut, damaged, or of a newer format
+  66        FILE cannot be opened
   69        store unreachable
   75        a timed hold is left out, as its lock is busy
   77, 78    store refused access, configuration wrong
@@ -502,10 +504,12 @@ constexpr Syntax k_subcommands[] = {
      .operand_repeats = true,
      .perform = perform<dump_request, dump>},
     {.command = "restore",
-     .usage = "[OPTIONS]",
+     .usage = "[OPTIONS] [FILE]",
      .summary = "add what the store lacks from a dump",
-     .examples = "  klock dump --url local: | klock restore    move this host's work to a server\n",
+     .examples = "  klock dump --url local: | klock restore    move this host's work to a server\n"
+                 "  klock restore backup.jsonl                 bring back lost marks\n",
      .notes = k_restore_notes,
+     .operands = {a_file()},
      .perform = perform<restore_request, restore>},
     {.command = "doctor",
      .usage = "[OPTIONS]",

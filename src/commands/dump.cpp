@@ -13,6 +13,8 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_dump_bytes_per_write = std::size_t{64} << 10;
+// Enough for the records of all jobs, or the locks of a batch, over 1 Mbit/s.
+constexpr Duration k_time_for_lists = std::chrono::minutes(1);
 
 // The ids of the runs that have died without an end.
 std::set<std::string> dead_runs(const std::vector<JobStatus>& jobs) {
@@ -27,12 +29,14 @@ std::set<std::string> dead_runs(const std::vector<JobStatus>& jobs) {
 // end a refusal of app/moves/move_check.hpp too early.
 class Dump {
  public:
-  Dump(const DumpRequest& request, const Context& context, std::optional<LockName> only)
+  Dump(const DumpRequest& request, Context& context, std::optional<LockName> only)
       : request_(request), context_(context), only_(std::move(only)) {}
 
   Result<int> print() {
-    KLOCK_CHECK(add_holds());
     if (marks_ != nullptr) KLOCK_CHECK(add_marks(false));
+    if (marks_ != nullptr) allow_time_for_lists();
+    KLOCK_CHECK(add_holds());
+    allow_time_for_lists();
     // The records come first, so that a run that is open there and not dead in `jobs` has had its hold.
     KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
     KLOCK_TRY(jobs, read_jobs(context_, [this](const std::string& name) { return is_wanted_name(name); }));
@@ -44,6 +48,10 @@ class Dump {
   }
 
  private:
+  // A store cannot be asked for its locks or its jobs in parts. Call it only once the store has answered, so
+  // that a silent one still costs no more than --store-timeout.
+  void allow_time_for_lists() { context_.settings.store_timeout.value = timeout_ + k_time_for_lists; }
+
   // Whether a pattern matches `name`, or a name of which that may be an item.
   bool is_wanted_name(const std::string& name) const {
     if (only_) return name == only_->name;
@@ -79,7 +87,7 @@ class Dump {
     const auto is_wanted = [&](const std::string& lock_key, const std::string& key) {
       const MarkKind kind = parse_mark_key(key).kind;
       if (kind == MarkKind::other || !is_wanted_key(lock_key)) return false;
-      const bool is_late = kind == MarkKind::witness || kind == MarkKind::waiver;
+      const bool is_late = is_witness_or_waiver(kind);
       has_witnesses_ |= is_late;
       return is_late == are_witnesses;
     };
@@ -103,8 +111,7 @@ class Dump {
           "set it by hand after the restore");
       status_ = k_exit_no;
     };
-    return marks_->scan_marks({only_ ? only_->key : prefix_, is_wanted, on_marks, on_cut_name,
-                               context_.settings.store_timeout.value});
+    return marks_->scan_marks({only_ ? only_->key : prefix_, is_wanted, on_marks, on_cut_name, timeout_});
   }
 
   // A scan misses the pauses outside the prefix, and some stores have no marks to scan.
@@ -153,7 +160,8 @@ class Dump {
   }
 
   const DumpRequest& request_;
-  const Context& context_;
+  Context& context_;
+  const Duration timeout_ = context_.settings.store_timeout.value;
   const std::optional<LockName> only_;  // with --key
   LockStore& store_ = *context_.store;
   MarkStore* const marks_ = store_.facets().marks;
@@ -167,7 +175,7 @@ class Dump {
   int status_ = k_exit_ok;
 };
 
-Result<int> print_dump(const DumpRequest& request, const Context& context) {
+Result<int> print_dump(const DumpRequest& request, Context& context) {
   std::optional<LockName> only;
   if (request.key) {
     KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.patterns.front(), request.key));
@@ -180,7 +188,7 @@ Result<int> print_dump(const DumpRequest& request, const Context& context) {
 }  // namespace
 
 int dump(const DumpRequest& request) {
-  const auto context = open_context(request.flags, "dump");
+  auto context = open_context(request.flags, "dump");
   if (!context) return report_failure(request.flags, "dump", context.error());
   const auto status = print_dump(request, *context);
   return status ? *status : context->fail("dump", status.error());

@@ -18,6 +18,10 @@ std::string key_of_waiver(const std::string& key);
 // An `other` mark is only for the moment, or is a report.
 enum class MarkKind { work, preview, start, pause, witness, waiver, other };
 
+constexpr bool is_witness_or_waiver(MarkKind kind) {
+  return kind == MarkKind::witness || kind == MarkKind::waiver;
+}
+
 struct MarkKey {
   MarkKind kind;
   std::string key = {};  // of the work

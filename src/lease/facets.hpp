@@ -46,7 +46,7 @@ struct MarkOfLock {
   MarkName name() const { return {{{}, lock_key}, mark.key}; }
 };
 
-inline constexpr std::size_t k_marks_per_part = 2000;  // of a scan or a merge, roughly
+inline constexpr std::size_t k_marks_per_part = 2000;  // of a scan or a merge, at most about
 // A merge takes two ends of a mark for the same if they are this close, as a request takes time.
 inline constexpr Milliseconds k_same_expiry = std::chrono::seconds(2);
 

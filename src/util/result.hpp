@@ -23,7 +23,7 @@ enum class ErrorKind {
   protocol,     // the other side does not speak our protocol     69
   forced,       // somebody ended the hold                        79
   bad_input,    // the FD of `flock`, or the list of `each`       65
-  no_file,      // `klock flock`: FILE cannot be opened           66
+  no_file,      // a FILE of the line cannot be opened            66
   no_room,      // a file cannot be created or written            73
   unmarked,     // work has succeeded, but has no mark          74
   system,       // an operating system call failed                71

@@ -12,9 +12,6 @@
 namespace klock {
 namespace {
 
-// So many witnesses wait for the last line, which shows that no mark is missing.
-constexpr std::size_t k_most_waiting_witnesses = 10'000;
-
 Milliseconds time_until(std::int64_t wall_time_ms) {
   return std::min<Milliseconds>(Milliseconds(wall_time_ms - wall_ms()), 2 * k_life_of_endless_mark);
 }
@@ -48,6 +45,21 @@ bool has_same_hold(const LockState& state, const DumpedHold& dumped, Millisecond
 
 }  // namespace
 
+// A store without marks has no use for their witnesses either.
+Status Restorer::check(const DumpEntry& entry) const {
+  if (const auto* const dumped = std::get_if<DumpedMark>(&entry))
+    if (dumped->kind != MarkKind::pause && !is_witness_or_waiver(dumped->kind) &&
+        time_until(dumped->mark.until_wall_ms) > Milliseconds())
+      KLOCK_CHECK(store_.marks());
+  const auto* const job = std::get_if<DumpedJob>(&entry);
+  if (job == nullptr || store_.facets().reports != nullptr ||
+      std::ranges::all_of(job->reports, &std::string::empty))
+    return {};
+  return failure(ErrorKind::usage,
+                 std::string(store_.capabilities().name) + " keeps no batches, such as " + job->name,
+                 "use postgres://, redis:// or redis-sentinel://");
+}
+
 Status Restorer::add(DumpEntry entry) {
   auto* const mark = std::get_if<DumpedMark>(&entry);
   if (mark != nullptr) return mark->kind == MarkKind::pause ? add_pause(*mark) : add_mark(std::move(*mark));
@@ -56,6 +68,7 @@ Status Restorer::add(DumpEntry entry) {
   return add_job(std::get<DumpedJob>(entry));
 }
 
+// A witness says that the marks before it in the dump are stored.
 Status Restorer::finish() {
   KLOCK_CHECK(write_marks());
   return write_witnesses();
@@ -66,14 +79,17 @@ Status Restorer::add_mark(DumpedMark dumped) {
   const Milliseconds rest = time_until(mark.until_wall_ms);
   if (rest <= Milliseconds()) return {};
   mark.until_wall_ms = std::min(mark.until_wall_ms, wall_ms() + rest.count());
-  if (kind == MarkKind::witness || kind == MarkKind::waiver) {
-    witnesses_.push_back(std::move(dumped));
-    return witnesses_.size() < k_most_waiting_witnesses ? Status() : finish();
-  }
   if (kind == MarkKind::start) mark.key = key_of_start(mark.key);
   if (kind == MarkKind::preview) mark.key = key_of_preview(mark.key);
-  (kind == MarkKind::start ? starts_ : marks_).push_back({std::move(lock.key), std::move(mark)});
-  return marks_.size() + starts_.size() < k_marks_per_part ? Status() : write_marks();
+  if (is_witness_or_waiver(kind))
+    witnesses_.push_back(std::move(dumped));
+  else
+    (kind == MarkKind::start ? starts_ : marks_).push_back({std::move(lock.key), std::move(mark)});
+  if (marks_.size() + starts_.size() + witnesses_.size() < part_size_.get()) return {};
+  const Instant begun = BootClock::now();
+  KLOCK_CHECK(finish());
+  part_size_.note(BootClock::now() - begun);
+  return {};
 }
 
 // A server that evicts takes every mark, and drops others for it.
@@ -113,7 +129,7 @@ Status Restorer::write_marks() {
 Status Restorer::write_witnesses() {
   const std::vector<DumpedMark> all = std::exchange(witnesses_, {});
   MarkStore* const store = store_.facets().marks;
-  if (only_counts_ || store == nullptr) return {};
+  if (all.empty() || only_counts_ || store == nullptr) return {};
   if (store_.capabilities().host_only) {
     HostStore* const host = store_.facets().host;
     for (const auto& [kind, lock, mark] : all)
@@ -121,20 +137,17 @@ Status Restorer::write_witnesses() {
         host->remove_memo(lock);
     return {};
   }
-  for (std::size_t first = 0; first < all.size(); first += k_marks_per_part) {
-    const auto some = std::span(all).subspan(first, std::min(k_marks_per_part, all.size() - first));
-    std::vector<MarkOfLock> marks, further;
-    for (const auto& [kind, lock, mark] : some)
-      marks.emplace_back(MarkOfLock{lock.key, mark}).mark.key =
-          kind == MarkKind::waiver ? key_of_waiver(mark.key) : key_of_witness(mark.key);
-    KLOCK_CHECK(store->merge_marks(marks, context_.deadline(), {}));
-    KLOCK_TRY(stored, store->read_marks(names_of_marks(marks), context_.deadline(), {}));
-    for (std::size_t i = 0; i < some.size(); ++i)
-      if (const Mark& mark = some[i].mark;
-          some[i].kind == MarkKind::witness && stored[i] && stored[i]->note.file != mark.note.file)
-        further.emplace_back(marks[i]).mark.key = key_of_witness(mark.key, mark.note.file);
-    if (!further.empty()) KLOCK_CHECK(store->merge_marks(further, context_.deadline(), {}));
-  }
+  std::vector<MarkOfLock> marks, further;
+  for (const auto& [kind, lock, mark] : all)
+    marks.emplace_back(MarkOfLock{lock.key, mark}).mark.key =
+        kind == MarkKind::waiver ? key_of_waiver(mark.key) : key_of_witness(mark.key);
+  KLOCK_CHECK(store->merge_marks(marks, context_.deadline(), {}));
+  KLOCK_TRY(stored, store->read_marks(names_of_marks(marks), context_.deadline(), {}));
+  for (std::size_t i = 0; i < all.size(); ++i)
+    if (const Mark& mark = all[i].mark;
+        all[i].kind == MarkKind::witness && stored[i] && stored[i]->note.file != mark.note.file)
+      further.emplace_back(marks[i]).mark.key = key_of_witness(mark.key, mark.note.file);
+  if (!further.empty()) KLOCK_CHECK(store->merge_marks(further, context_.deadline(), {}));
   return {};
 }
 
@@ -206,15 +219,11 @@ Status Restorer::add_hold(const DumpedHold& dumped) {
 
 Status Restorer::write_reports(const DumpedJob& job, bool replaces) const {
   ReportStore* const reports = store_.facets().reports;
+  if (only_counts_ || reports == nullptr) return {};
   const LockName batch{job.name, context_.settings.prefix.value + job.name};
   for (std::size_t i = 0; i < job.reports.size(); ++i) {
     const std::string& text = job.reports.at(i);
     const ReportName name{batch, k_dumped_reports.at(i)};
-    if (reports == nullptr && !text.empty())
-      return failure(ErrorKind::usage,
-                     std::string(store_.capabilities().name) + " keeps no batches, such as " + job.name,
-                     "use postgres://, redis:// or redis-sentinel://");
-    if (only_counts_ || reports == nullptr) continue;
     if (!text.empty())
       KLOCK_CHECK(reports->write_report(name, [&](std::int64_t) { return text; }, context_.deadline(), {}));
     if (text.empty() && replaces) KLOCK_CHECK(reports->remove_reports({name}, context_.deadline()));

@@ -4,10 +4,11 @@
 
 #include "app/context.hpp"
 #include "jobs/dump_format.hpp"
+#include "jobs/request_size.hpp"
 
 namespace klock {
 
-// Each call may block for several requests. Errors: the store's; usage, if it cannot hold an entry; evicting.
+// Each call may block for several requests. Errors: the store's; evicting.
 class Restorer {
  public:
   struct Count {
@@ -21,9 +22,11 @@ class Restorer {
   // With `only_counts`, it writes nothing.
   Restorer(const Context& context, bool only_counts) : context_(context), only_counts_(only_counts) {}
 
-  // May put the entry off until finish().
+  // Whether the store has that kind of record. Makes no request. Errors: usage.
+  Status check(const DumpEntry& entry) const;
+  // May put the entry off until finish(). Precondition: check() accepts it.
   Status add(DumpEntry entry);
-  // Call it at the end of each dump that is whole. Only then, as a rule, does it write the witnesses.
+  // Call it at the end of each dump.
   Status finish();
   const Counts& counts() const { return counts_; }
 
@@ -43,6 +46,7 @@ class Restorer {
   LockStore& store_ = *context_.store;
   std::vector<MarkOfLock> marks_, starts_;  // not yet written
   std::vector<DumpedMark> witnesses_;       // likewise, with the waivers
+  MarkPartSize part_size_{context_.settings.store_timeout.value};
   Counts counts_;
 };
 

@@ -10,15 +10,16 @@ import time
 import uuid
 
 import pytest
-from support import dumps, each, every_kind
+from support import dumps, each, every_kind, shells
 from support.dumps import dump, entries, marks, restore
+from support.clusters import Cluster
 from support.each import states
 from support.every_kind import on
 from support.proc import wait_until, wipe_out
 from support.records import jobs, story
 from support.rights import KEYS, rights
 from support.runner import let_go
-from support.servers import Proxy
+from support.servers import NarrowProxy, PausingProxy
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 KINDS = "local", "redis", "postgres", "cluster"
@@ -267,8 +268,13 @@ def test_a_restored_pause_of_root_binds_all_users(host, fresh):
     do(host.nobody, "run", "n", "true", status=75)
 
 
-def test_a_redlock_refuses_marks(fresh):
-    assert "keeps no marks" in restore(fresh("redlock"), dumps.of_items(1), status=64).err
+def test_a_redlock_refuses_a_dump_with_marks_or_batches_and_restores_nothing_of_it(fresh):
+    source, target = fresh("local"), fresh("redlock")
+    do(source, "pause", "a", "--for", "1h")
+    assert "keeps no marks" in restore(target, dump(source) + dumps.of_items(1), status=64).err
+    assert each.run(source, "a", "false").status == 123
+    assert "keeps no batches" in restore(target, dump(source), status=64).err
+    assert len(dump(target).splitlines()) == 2
 
 
 @pytest.mark.every_case
@@ -294,21 +300,127 @@ FAULTS = {"empty": (lambda lines: [], "empty"), "cut after a line": (lambda line
 @pytest.mark.parametrize("change, message", FAULTS.values(), ids=FAULTS)
 def test_a_faulty_dump_gives_65_with_its_line(on_local, change, message):
     done = restore(on_local, "".join(change(dumps.of_items(3).splitlines(True))), status=65)
-    assert message in done.err and done.out == ""
+    assert message in done.err and done.out == "" and marks(dump(on_local)) == []
 
 
 MANY = 9000
 
 
+@three_kinds
+@pytest.mark.parametrize("line", ["klock restore saved", "klock restore <saved", "cat saved | klock restore"])
+def test_a_long_dump_that_is_cut_restores_nothing(fresh, kind, line, tmp_path):
+    klock = fresh(kind)
+    (tmp_path / "work/saved").write_text(dumps.of_items(MANY)[:-100])
+    done = shells.run(klock, line, timeout=30)
+    assert (done.status, marks(dump(klock))) == (65, []), done.err
+
+
+INPUTS = {"file": "klock restore saved </dev/null", "dash": "klock restore - <saved", "pipe": "cat saved | klock restore",
+          "FIFO": "klock restore <(cat saved)", "after a header": "(echo header; cat saved) >both; (read -r _; klock restore) <both",
+          "no temporary directory": "cat saved | TMPDIR=/no/such klock restore",
+          "a full temporary file": "cat saved | (ulimit -f 8; klock restore)"}
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("line", INPUTS.values(), ids=INPUTS)
+def test_each_kind_of_input_restores_all_and_leaves_no_file(on_redis, line):
+    pathlib.Path(on_redis.directory, "saved").write_text(dumps.of_items(300))
+    done = shells.run(on_redis, f"set -e; mkdir tmp; export TMPDIR=$PWD/tmp; {line}; rmdir tmp")
+    assert (done.status, done.err, len(marks(dump(on_redis)))) == (0, "", 300)
+
+
+def test_the_copy_of_a_pipe_has_no_name_and_is_private(on_local):
+    writer = on_local.start("restore", stdin=subprocess.PIPE, env={"TMPDIR": on_local.directory})
+
+    def copies():
+        return [path for path in pathlib.Path(f"/proc/{writer.pid}/fd").iterdir() if str(path.resolve()).endswith("(deleted)")]
+
+    (copy,) = wait_until(copies, what="klock has its file")
+    assert (str(copy.resolve().parent), copy.stat().st_mode & 0o777) == (on_local.directory, 0o600)
+    writer.popen.communicate(dumps.of_items(1).encode())
+    assert writer.wait() == 0
+
+
+@pytest.mark.every_case
+@pytest.mark.parametrize("words, status, message", [(["missing"], 66, "cannot open missing"), (["."], 65, "Is a directory"),
+                                                    (["a", "b"], 64, "one FILE"), ([""], 64, "empty")])
+def test_a_wrong_file_gets_a_message_with_its_cause(on_local, words, status, message):
+    assert message in do(on_local, "restore", *words, status=status).err
+
+
+@on(*KINDS)
+def test_a_restore_into_the_store_that_is_being_dumped_copies_each_mark_once(fresh, kind):
+    klock = fresh(kind)
+    restore(klock, dumps.of_items(MANY))
+    done = shells.run(klock, 'klock dump | klock restore --prefix "${KLOCK_PREFIX}prod:"', timeout=60)
+    assert done.status == 0 and len(set(marks(dump(klock)))) == 2 * MANY, done.err
+
+
+@pytest.mark.deep
+@on("redis", "postgres")
+def test_both_work_over_a_narrow_link_with_short_and_long_names_and_many_jobs(request, make_klock, fresh, kind):
+    server, source = request.getfixturevalue(kind), fresh("local")
+    klock = make_klock(server.url)
+    do(source, "run", "job", "true")
+    first, job, _ = dump(source).splitlines(True)
+    job = json.loads(job)
+    lines = [json.dumps({**job, "name": f"job{number}", "record": job["record"] * 10}) + "\n" for number in range(300)]
+    restore(klock, first + "".join(lines) + '{"type": "end", "count": 300}')
+    with NarrowProxy(server, 125_000, both_ways=True) as proxy:
+        far = ["--url", server.url.replace(f":{server.port}", f":{proxy.port}"), "--store-timeout", "2s"]
+        restore(klock, dumps.of_items(1500) + dumps.of_items(1500, "x" * 190), *far)
+        text = dump(klock, *far)
+    assert (len(set(marks(text))), len(entries(text, "job"))) == (3000, 300)
+
+
+@on("redis", "postgres")
+def test_a_dump_gives_a_silent_server_only_the_usual_time(request, make_klock, kind):
+    server = request.getfixturevalue(kind)
+    with PausingProxy(server, b"") as proxy:
+        assert make_klock(server.url.replace(f":{server.port}", f":{proxy.port}")).run("dump", "--store-timeout", "0.2", timeout=20).status == 69
+        proxy.go_on.set()
+
+
+@pytest.mark.parametrize("prefix", ["klock:", "{tag}:"])
+def test_one_server_of_a_cluster_gives_no_dump_that_lacks_marks(sites, make_klock, prefix):
+    cluster = sites("cluster")
+    klock, prefix = make_klock(cluster.url), ["--prefix", prefix + uuid.uuid4().hex]
+    restore(klock, dumps.of_items(50), *prefix)
+    for server in cluster.servers:
+        done = klock.run("dump", "--url", server.url, *prefix)
+        assert (done.status == 78 and "redis-cluster://" in done.err and '"end"' not in done.out) or len(marks(done.out)) == 50
+
+
+@pytest.mark.deep
+def test_the_only_server_of_a_cluster_gives_the_whole_dump(make_klock, tmp_path):
+    cluster = Cluster(tmp_path, masters=1, replicas=False)
+    try:
+        klock = make_klock(cluster.servers[0].url)
+        restore(klock, dumps.of_items(50))
+        assert len(marks(dump(klock))) == 50
+    finally:
+        cluster.end()
+
+
+def test_a_restore_writes_its_rows_in_the_order_of_their_bytes_in_any_collation(postgres, make_klock):
+    """A batch writes in that order, and two different orders can deadlock."""
+    postgres.psql("CREATE DATABASE english OWNER app TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'")
+    lines = dumps.of_items(4).replace("n:0", "n:a").replace("n:1", "n:B").replace("n:2", "n:c").replace("n:3", "n:D")
+    restore(make_klock(postgres.url_of(database="english")), lines)
+    assert postgres.psql("SELECT lock FROM klock.marks ORDER BY ctid", database="english").split() == [f"klock:n:{item}" for item in "BDac"]
+
+
 @on(*KINDS)
 def test_a_killed_dump_is_refused_and_a_second_restore_completes_a_killed_one(fresh, kind):
     klock, text = fresh(kind), dumps.of_items(MANY)
-    first = klock.start("restore", stdin=subprocess.PIPE)
-    first.popen.stdin.write(text[:len(text) // 2].encode())
-    first.popen.stdin.flush()
-    wait_until(lambda: states(klock, ["0"]) == ["done"], what="a part is restored")
+    first = dumps.start_restore(klock, text)
+    first.send(signal.SIGSTOP)
+    while states(klock, ["0"]) != ["done"]:
+        assert first.status is None, first.err
+        first.send(signal.SIGCONT)
+        time.sleep(0.01)
+        first.send(signal.SIGSTOP)
     first.send(signal.SIGKILL)
-    first.popen.stdin.close()
     assert first.wait() == 137 and 0 < int(restore(klock, text).out.split()[1]) < MANY
     assert len(set(marks(dump(klock)))) == MANY
     killed = klock.start("dump", stdout=subprocess.PIPE)
@@ -324,14 +436,16 @@ def test_neither_exits_with_0_if_the_server_goes_away(request, make_klock, kind)
     server = request.getfixturevalue(kind)
     klock, text = make_klock(server.url), dumps.of_items(MANY).encode()
     restore(klock, text)
-    reader, writer = klock.start("dump", stdout=subprocess.PIPE), klock.start("restore", "--prefix", "new:", stdin=subprocess.PIPE)
+    reader = klock.start("dump", stdout=subprocess.PIPE)
     reader.popen.stdout.read(1000)
-    writer.popen.stdin.write(text[:len(text) // 2])
-    writer.popen.stdin.flush()
-    server.kill() if kind == "redis" else server.crash()
+    with PausingProxy(server, b"new:n:5000") as proxy:
+        writer = dumps.start_restore(klock, text, "--prefix", "new:", "--url", server.url.replace(f":{server.port}", f":{proxy.port}"))
+        wait_until(proxy.holds.is_set, timeout=30, what="a part is restored")
+        server.kill() if kind == "redis" else server.crash()
+        proxy.go_on.set()
+        writer.wait(30)
     rest = reader.popen.stdout.read()
     reader.popen.stdout.close()
-    writer.popen.communicate(text[len(text) // 2:])
     assert (reader.wait(30), writer.wait(30)) == (69, 69) and b'"end"' not in rest
     server.start()
     restore(klock, text, "--prefix", "new:")
@@ -352,14 +466,12 @@ def test_a_restore_whose_replies_are_lost_gives_0_only_if_it_is_complete(request
     server = request.getfixturevalue(kind)
     klock = make_klock(server.url)
     do(klock, "run", "first", "true")
-    with Proxy(server) as proxy:
-        writer = klock.start("restore", "--url", server.url.replace(f":{server.port}", f":{proxy.port}"), stdin=subprocess.PIPE)
-        text = dumps.of_items(MANY).encode()
-        writer.popen.stdin.write(text[:len(text) // 2])
-        writer.popen.stdin.flush()
-        wait_until(lambda: states(klock, ["3999"]) == ["done"], what="a part is restored")
+    with PausingProxy(server, b"klock:n:5000") as proxy:
+        writer = dumps.start_restore(klock, dumps.of_items(MANY), "--url", server.url.replace(f":{server.port}", f":{proxy.port}"))
+        wait_until(proxy.holds.is_set, timeout=30, what="a part is restored")
         proxy.lose_reply()
-        writer.popen.communicate(text[len(text) // 2:])
+        proxy.go_on.set()
+        writer.wait(30)
         assert proxy.lost == 1 and (writer.wait() != 0 or len(set(marks(dump(klock)))) == MANY)
 
 

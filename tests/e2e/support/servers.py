@@ -218,6 +218,9 @@ class Proxy(FalseServer):
     def lose_reply(self, count=1):
         self._lose = count
 
+    def _delay_of(self, _reply):
+        return self.latency
+
     def _pass(self, client):
         upstream = socket.create_connection(("127.0.0.1", self._server.port))
         self._open.append(upstream)
@@ -227,7 +230,7 @@ class Proxy(FalseServer):
                 self._lose -= 1
                 self.lost += 1
                 break
-            time.sleep(self.latency)
+            time.sleep(self._delay_of(data))
             client.sendall(data)
         for end in (client, upstream):
             try:
@@ -265,11 +268,14 @@ class CountingProxy(Proxy):
 
 
 class NarrowProxy(Proxy):
-    """Passes so many bytes of requests a second on each connection, and counts them."""
+    """Passes so many bytes of requests a second on each connection, and counts them. With `both_ways`, replies are as slow."""
 
-    def __init__(self, server, rate):
-        self._rate, self.sent = rate, 0
+    def __init__(self, server, rate, both_ways=False):
+        self._rate, self._both_ways, self.sent = rate, both_ways, 0
         super().__init__(server)
+
+    def _delay_of(self, reply):
+        return len(reply) / self._rate if self._both_ways else 0
 
     def _pump(self, source, target):
         with contextlib.suppress(OSError):

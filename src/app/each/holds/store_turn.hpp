@@ -3,7 +3,7 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "app/each/holds/request_size.hpp"
+#include "jobs/request_size.hpp"
 
 #include <mutex>
 

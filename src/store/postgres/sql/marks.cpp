@@ -2,6 +2,7 @@
 #include "store/postgres/sql/marks.hpp"
 
 #include "jobs/job_line.hpp"
+#include "jobs/request_size.hpp"
 #include "lease/stored_json.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
@@ -95,26 +96,31 @@ std::string mark_data(const std::string& lock_key, const rules::StoredMark& mark
 Status scan_mark_rows(Database& database, const MarkScan& scan) {
   std::string start = stored_key(scan.start);
   if (is_cut_key(start)) start.resize(start.rfind("%%"));
+  MarkPartSize size(scan.timeout);
   for (Row last{start, ""};;) {
+    const std::size_t count = size.get();
     const Statement query{
         "SELECT lock, key, expires_us, CASE WHEN left(lock, 6) <> '%jobs:' AND left(key, 12) <> "
         "'%20report%20' "
         "THEN data END FROM klock.marks WHERE (lock, key) > ($1::text, $2::text) AND lock < $3::text || "
         "chr(127) "
         "ORDER BY lock, key LIMIT " +
-            std::to_string(k_marks_per_part),
+            std::to_string(count),
         {last.at(0), last.at(1), start}};
-    KLOCK_TRY(found, database.read(query, {BootClock::now() + scan.timeout}, Answer::large));
+    const Instant begun = BootClock::now();
+    KLOCK_TRY(found, database.read(query, {begun + scan.timeout}, Answer::large));
+    size.note(BootClock::now() - begun);
     std::vector<MarkOfLock> marks;
     for (const Row& row : found.rows)
       if (auto mark = wanted_mark(row, found.now, scan)) marks.push_back(*std::move(mark));
     KLOCK_CHECK(scan.on_marks(marks));
-    if (found.rows.size() < k_marks_per_part) return {};
+    if (found.rows.size() < count) return {};
     last = std::move(found.rows.back());
   }
 }
 
-// The order keeps two merges from deadlocking. The count sees the table as it was before the statement.
+// The order keeps a merge from deadlocking with another, or with write_changes(), which sorts bytes. The
+// count sees the table as it was before the statement.
 Result<std::size_t> merge_mark_rows(Database& database, const std::vector<MarkOfLock>& marks, Limits limits) {
   if (marks.empty()) return 0U;
   std::array<std::vector<std::string>, 5> columns;
@@ -134,8 +140,9 @@ Result<std::size_t> merge_mark_rows(Database& database, const std::vector<MarkOf
   const std::string is_replaced =
       "(marks.expires_us <= " + present +
       " OR (marks.lock, marks.key) IN (SELECT lock, key FROM asked WHERE replaces = 't'))";
-  std::string sql = "WITH asked AS (SELECT DISTINCT ON (lock, key) * FROM unnest(" + join(arrays, ", ") +
-                    ") AS given (lock, key, until, data, replaces) ORDER BY lock, key), ";
+  const std::string order = R"(lock COLLATE "C", key COLLATE "C")";
+  std::string sql = "WITH asked AS (SELECT DISTINCT ON (" + order + ") * FROM unnest(" + join(arrays, ", ") +
+                    ") AS given (lock, key, until, data, replaces) ORDER BY " + order + "), ";
   sql +=
       "merged AS (INSERT INTO klock.marks SELECT lock, key, until::bigint, data FROM asked ON CONFLICT "
       "(lock, key) ";

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/query/many_marks.hpp"
 
+#include "jobs/request_size.hpp"
 #include "store/redis/client/cluster.hpp"
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
+#include "store/redis/wire/role_check.hpp"
 
 namespace klock::redis {
 namespace {
 
-Io<void> pass_marks(LockReader& reader, const std::vector<MarkName>& names, const MarkScan& scan) {
-  if (names.empty()) return {};
+Io<std::vector<MarkOfLock>> read_whole_marks(LockReader& reader, const std::vector<MarkName>& names,
+                                             const MarkScan& scan) {
   KLOCK_TRY(texts, reader.send_for_marks("GET", names, BootClock::now() + scan.timeout, {}));
   const std::int64_t now_ms = wall_ms();
   KLOCK_TRY(left, reader.send_for_marks("PTTL", names, BootClock::now() + scan.timeout, {}));
@@ -21,21 +23,20 @@ Io<void> pass_marks(LockReader& reader, const std::vector<MarkName>& names, cons
       mark.until_wall_ms = now_ms + mark.expires_in.value_or(k_life_of_endless_mark).count();
     marks.push_back({names[i].lock.key, std::move(mark)});
   }
-  if (Status passed = scan.on_marks(marks); !passed)
-    return Unexpected(Fault{Cause::final, std::move(passed).error()});
-  return {};
+  return marks;
 }
 
 Io<void> scan_server(const Topology& server, const RoleCheck& check, LockReader& reader,
                      const MarkScan& scan) {
   // One pattern covers both forms of a mark's key.
   const std::string pattern = '*' + literal_pattern(scan.start) + "*:once:*";
-  const std::string count = std::to_string(k_marks_per_part);
+  MarkPartSize size(scan.timeout);
   Client client(server, scan.start, {}, check);
   std::size_t connections = 0;
   for (std::string cursor = "0";;) {
-    auto found = client.command({"SCAN", cursor, "MATCH", pattern, "COUNT", count},
-                                BootClock::now() + scan.timeout, {});
+    const Instant begun = BootClock::now();
+    auto found = client.command({"SCAN", cursor, "MATCH", pattern, "COUNT", std::to_string(size.get())},
+                                begun + scan.timeout, {});
     if (!found && found.error().cause == Cause::no_permission)
       found.error().error.hint = "give this user the permission +scan";
     KLOCK_CHECK(found);
@@ -49,10 +50,33 @@ Io<void> scan_server(const Topology& server, const RoleCheck& check, LockReader&
       if (auto name = parse_once_key(key.text);
           name && name->first.starts_with(scan.start) && scan.is_wanted(name->first, name->second))
         names.push_back({{{}, std::move(name->first)}, std::move(name->second)});
-    KLOCK_CHECK(pass_marks(reader, names, scan));
+    KLOCK_TRY(marks, read_whole_marks(reader, names, scan));
+    size.note(BootClock::now() - begun);
+    if (Status passed = scan.on_marks(marks); !passed)
+      return Unexpected(Fault{Cause::final, std::move(passed).error()});
     cursor = found->text_at(0);
     if (cursor == "0") return {};
   }
+}
+
+// A server of a Cluster answers SCAN with the keys of its own slots, and redirects nobody. If the prefix has
+// a hash tag, all marks share one slot, so a request for any of them shows whether this is their server.
+Io<void> check_has_all_marks(const Topology& server, LockReader& reader, const MarkScan& scan) {
+  const Instant deadline = BootClock::now() + scan.timeout;
+  if (slot_part(scan.start) != scan.start) {
+    KLOCK_CHECK(reader.send_for_marks("GET", {{{{}, scan.start}, k_pause_key}}, deadline, {}));
+    return {};
+  }
+  Pipeline out;
+  out.add({"HELLO", "2"});
+  out.add({"CLUSTER", "SLOTS"});
+  KLOCK_TRY(replies, Client(server, scan.start).commands(out, deadline, {}));
+  const bool shares_keys = replies[1].is_error() ? hello_field(replies[0], "mode") == "cluster"
+                                                 : SlotMap(replies[1], {}).masters().size() > 1;
+  if (!shares_keys) return {};
+  return fault(Cause::final, ErrorKind::config,
+               "the server is part of a Redis Cluster, and has only some of the marks",
+               "use redis-cluster:// with some of its hosts");
 }
 
 bool have_same_masters(const SlotMap& one, const SlotMap& other) {
@@ -83,7 +107,10 @@ auto set_if(const char* condition) {
 
 Io<void> scan_mark_keys(const Topology& topology, LockReader& reader, const MarkScan& scan) {
   const auto* const cluster = std::get_if<ClusterUrl>(&topology);
-  if (cluster == nullptr) return scan_server(topology, {}, reader, scan);
+  if (cluster == nullptr) {
+    KLOCK_CHECK(check_has_all_marks(topology, reader, scan));
+    return scan_server(topology, {}, reader, scan);
+  }
   KLOCK_TRY(before, ask_slots(cluster->nodes, nullptr, BootClock::now() + scan.timeout, {}));
   for (const RedisUrl& master : before.masters()) KLOCK_CHECK(scan_server(master, {{}, true}, reader, scan));
   KLOCK_TRY(after, ask_slots(cluster->nodes, nullptr, BootClock::now() + scan.timeout, {}));

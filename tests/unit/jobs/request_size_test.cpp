@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/each/holds/request_size.hpp"
+#include "jobs/request_size.hpp"
 
 #include <gtest/gtest.h>
 
@@ -38,6 +38,23 @@ TEST(RequestSize, OnAWideLinkItGrowsToItsLimitHoweverFarTheServerIs) {
     EXPECT_EQ(late_requests(size, milliseconds(ms), microseconds(50)), 0) << ms;
     EXPECT_EQ(size.get(), 2000U) << ms;
   }
+}
+
+TEST(MarkPartSize, OnANarrowLinkAPartStillFitsIfItsMarksAreEightTimesAsLargeAsTheLast) {
+  const Duration per_mark = milliseconds(2);
+  MarkPartSize size(k_time_for_request);
+  for (int i = 0; i < 30; ++i) {
+    const Duration took = milliseconds(20) + per_mark * static_cast<int>(size.get());
+    EXPECT_LT(8 * took, k_time_for_request) << size.get();
+    size.note(took);
+  }
+  EXPECT_GT(size.get(), 100U);
+}
+
+TEST(MarkPartSize, OnAWideLinkToADistantServerTheFifthPartHasTheFullSize) {
+  MarkPartSize size(k_time_for_request);
+  for (int i = 0; i < 4; ++i) size.note(milliseconds(200));
+  EXPECT_EQ(size.get(), k_marks_per_part);
 }
 
 TEST(RequestSize, NeitherAQuickRefusalNorASmallRequestChangesIt) {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
-// How many items one request to the store may be about, so that it ends in time even over a narrow link.
+// How many items or marks one request to the store may be about, so that it ends in time even over a narrow
+// link.
 #pragma once
 
+#include "lease/facets.hpp"
 #include "util/clock.hpp"
 
 #include <algorithm>
@@ -51,6 +53,21 @@ class RequestSize {
   std::size_t size_;
   const std::size_t most_;
   Duration latency_{};
+};
+
+// The RequestSize for the marks of a dump or a restore. Their list may go on with marks that are eight times
+// as large as those so far, so a part aims at a twelfth of its time.
+class MarkPartSize {
+ public:
+  explicit MarkPartSize(Duration timeout) : limit_(timeout / 3) {}
+
+  std::size_t get() const { return size_.get(); }
+  // The requests for a part of the size get() have succeeded.
+  void note(Duration took) { size_.note(size_.get(), took, limit_, false); }
+
+ private:
+  const Duration limit_;
+  RequestSize size_{RequestSize::k_few, k_marks_per_part};
 };
 
 }  // namespace klock

@@ -196,9 +196,18 @@ class ReportStore {
   virtual Status remove_reports(const std::vector<ReportName>& names, Instant deadline) = 0;
 };
 
+// The room for further locks, in a store that keeps each in a file.
+struct FreeSpace {
+  std::uint64_t bytes = 0;
+  std::uint64_t bytes_of_lock = 1;  // what an exclusive lock without waiters takes; never 0
+};
+
 class Diagnostics {
  public:
   virtual ~Diagnostics() = default;
+
+  // nullopt: the store has a server, or its file system tells no size. Makes no request.
+  virtual std::optional<FreeSpace> free_space() { return std::nullopt; }
 
   // Checks whether locks with this lease are safe here: the store's settings, our rights and its response
   // time. Changes and creates nothing. A check that may not read its facts gives Severity::unknown. Errors:

@@ -61,7 +61,8 @@ std::optional<Lost> loss_in(const Renewal& renewal) {
   if (const auto* gone = std::get_if<Gone>(&renewal))
     return Lost{"its record is gone from the store", gone->removed};
   if (const auto* other = std::get_if<NotMine>(&renewal))
-    return Lost{"somebody else holds it now", other->removed, other->holder};
+    return Lost{"somebody else holds it now", other->removed,
+                other->holder ? std::make_shared<const Holder>(*other->holder) : nullptr};
   return std::nullopt;
 }
 
@@ -167,7 +168,7 @@ void Renewer::run() {
     if (interrupted) return;
     // Check this first: after being suspended or frozen we must not assume that we still hold the lock.
     if (now >= lease_.deadline) {
-      report(Lost{why_expired(), std::nullopt, std::nullopt, true});
+      report(Lost{why_expired(), std::nullopt, nullptr, true});
       return;
     }
     if (!renew_once(now)) return;

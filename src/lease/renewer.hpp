@@ -8,6 +8,7 @@
 #include "util/threads/parked_thread.hpp"
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <variant>
@@ -26,8 +27,8 @@ struct Reclaimed {};  // the record was missing and has been restored
 struct Lost {
   std::string why;
   std::optional<StopRequest> removed = {};
-  std::optional<Holder> now = {};  // who has the lock now, if that is known
-  bool expired = false;            // no renewal was confirmed in time
+  std::shared_ptr<const Holder> now = {};  // who has the lock now, if that is known
+  bool expired = false;                    // no renewal was confirmed in time
 };
 struct StopAsked {
   StopRequest request;

@@ -44,7 +44,7 @@ MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.mod
             "list": stores.list_, "history": stores.history, "jobs": job_records.jobs, "guest": guest.guest,
             "each": each_items.each, "rates": each_rates.rates, "calls": several_calls.several_calls,
             "marks": expired_marks.expired_marks, "lists": long_lists.long_lists, "files": long_lists.files,
-            "users": many_users.many_users, "moves": moves.moves}
+            "memory": long_lists.memory, "users": many_users.many_users, "moves": moves.moves}
 
 
 def parse():
@@ -57,7 +57,7 @@ def parse():
                         help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
     parser.add_argument("--ratios", action="store_true", help="measure only the runs, hand-overs and other ratios")
     parser.add_argument("--runs", metavar="N", type=int, default=1, help="for the ratios: take the median of N runs")
-    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, rates, calls, marks, lists and files: measure that klock too")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="for the ratios, each, rates, calls, marks, lists, files and memory: measure that klock too")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)

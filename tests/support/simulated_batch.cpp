@@ -22,6 +22,7 @@ SimulatedBatch::SimulatedBatch(BatchPlan plan, unsigned seed)
     std::iota(invocation.numbers.begin(), invocation.numbers.end(), 0);
     if (plan_.is_shuffled) std::ranges::shuffle(invocation.numbers, random_);
     invocation.schedule.emplace(plan_.items, plan_.limits);
+    read_capacity(invocation);
     after(Milliseconds(i == 0 ? 0 : random_() % 50), invocation, [] {});
   }
   for (Instant second{}; !events_.empty() && !::testing::Test::HasFailure();) {
@@ -54,6 +55,7 @@ void SimulatedBatch::request(Invocation& invocation, Event at_store, Event on_an
   after(one_way(), invocation, [=, this, &invocation] {
     const bool is_away = now >= plan_.outage_from && now < plan_.outage_until;
     if (!is_away) at_store();
+    read_capacity(invocation);
     if (is_away || happens(plan_.lost_reply_percent))
       after(one_way() + Milliseconds(50), invocation, on_error);
     else
@@ -78,10 +80,19 @@ StoredState SimulatedBatch::state_of(std::size_t item) const {
   return plan_.state_of ? plan_.state_of(item, now) : StoredState::pending;
 }
 
+void SimulatedBatch::read_capacity(Invocation& invocation) const {
+  constexpr std::uint64_t k_page = 4096;
+  if (!plan_.directory_bytes) return;
+  ASSERT_LT(locks_ * k_page, *plan_.directory_bytes) << "the directory is full";
+  invocation.capacity.space = {*plan_.directory_bytes - locks_ * k_page, k_page};
+  invocation.capacity.locks_in_space = invocation.locks;
+}
+
 void SimulatedBatch::follow(Invocation& invocation) {
   using Kind = Schedule::Step::Kind;
   for (int steps = 0; !::testing::Test::HasFailure(); ++steps) {
     ASSERT_LT(steps, 10'000) << "the invocation spins";
+    invocation.schedule->note_locks(invocation.held, invocation.capacity);
     const Schedule::Step step = invocation.schedule->next_step(now);
     if (step.kind == Kind::finish && invocation.held == 0 && !std::exchange(invocation.has_ended, true)) {
       end = now;
@@ -181,7 +192,11 @@ void SimulatedBatch::take(Invocation& invocation) {
   const auto at_store = [=, this, &invocation] {
     for (const ItemIndex item : items) {
       const StoredState state = state_of(number_of(invocation, item));
-      if (state == StoredState::pending) holders_[number_of(invocation, item)] = &invocation;
+      if (state == StoredState::pending) {
+        holders_[number_of(invocation, item)] = &invocation;
+        ++invocation.locks;
+        most_locks = std::max(most_locks, ++locks_);
+      }
       if (state == StoredState::done || state == StoredState::running) ++lost_races;
       ends->push_back(state == StoredState::pending
                           ? std::nullopt
@@ -324,6 +339,8 @@ void SimulatedBatch::release(Invocation& invocation, ItemIndex item, bool marks_
   const auto at_store = [=, this, &invocation] {
     if (holders_[number] != &invocation) return;
     holders_[number] = nullptr;
+    --invocation.locks;
+    --locks_;
     marked_[number] = marks_it;
     if (marks_it) marks.push_back(now);
   };

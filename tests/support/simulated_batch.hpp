@@ -20,6 +20,8 @@ struct BatchPlan {
   Duration shortest{}, longest = shortest;
   std::function<std::optional<Duration>(std::size_t invocation, std::size_t item)> time_of = {};
   Duration flush_time{};
+  // The free space of a local store, in which each lock takes a page of 4096 bytes.
+  std::optional<std::uint64_t> directory_bytes = {};
   Duration longest_launch{};  // from the decision to the start of a command; only with a delay
   bool is_shuffled = false;
   bool may_count = true;  // the invocations see each other
@@ -54,6 +56,8 @@ class SimulatedBatch {
     std::optional<Schedule> schedule;
     bool has_ended = false;
     Instant wakes = k_never;
+    StoreCapacity capacity;  // as the last answer has shown it
+    std::size_t locks = 0;   // that it has in the store
     std::size_t commands = 0, held = 0, most_held = 0, failed = 0, done = 0;
     std::map<std::size_t, Instant> ready, unmarked;  // since when; the latter from the end of the flush
     std::set<std::size_t> tried;
@@ -71,7 +75,8 @@ class SimulatedBatch {
   std::deque<Invocation> invocations;
   std::vector<Start> starts;  // without the retries
   std::vector<Instant> launches, marks, flushes;
-  std::size_t lost_races = 0, takes = 0, given_back = 0;
+  std::size_t lost_races = 0, takes = 0, given_back = 0,
+              most_locks = 0;  // the last for all invocations together
   Instant now{}, end{};
 
  private:
@@ -84,6 +89,7 @@ class SimulatedBatch {
   void read(Invocation& invocation, Event at_store, Event on_answer);
   static std::size_t number_of(const Invocation& invocation, ItemIndex item);
   StoredState state_of(std::size_t item) const;
+  void read_capacity(Invocation& invocation) const;
   void follow(Invocation& invocation);
   void perform(Invocation& invocation, Schedule::Step::Kind kind);
   void read_marks(Invocation& invocation, const Items& items,
@@ -109,6 +115,7 @@ class SimulatedBatch {
   const BatchPlan plan_;
   std::mt19937 random_;
   std::vector<const Invocation*> holders_;
+  std::size_t locks_ = 0;  // that have a holder
   std::vector<bool> marked_;
   std::multimap<Instant, std::pair<Invocation*, Event>> events_;
 };

@@ -35,7 +35,7 @@ std::optional<Instant> Dispatcher::advance() {
   using enum Schedule::Step::Kind;
   for (;;) {
     schedule_.set_stalled(!invocation_.messages.empty());
-    schedule_.limit_takes(invocation_.holds.request_size());
+    schedule_.note_locks(held_.size(), invocation_.holds.capacity());
     const Instant now = BootClock::now();
     const auto [step, until] = schedule_.next_step(now);
     if (step != wait && step != finish) {

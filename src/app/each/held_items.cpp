@@ -170,7 +170,8 @@ void HeldItems::flush(std::function<void()> then) {
   for (const auto& [index, ending] : *endings) ids.push_back(held_.at(index).id);
   invocation_.holds.settle(std::move(ids));
   invocation_.tasks.flush([this, endings, then = std::move(then)] {
-    for (auto& [index, ending] : *endings) {
+    for (; !endings->empty(); endings->pop_front()) {
+      auto& [index, ending] = endings->front();
       HeldItem& item = held_.at(index);
       const Status flushed = invocation_.tasks.check_disks(item.earlier_disk_errors);
       ending.on_flushed(flushed, BootClock::now());

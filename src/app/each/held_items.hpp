@@ -7,6 +7,7 @@
 #include "app/each/item_failure.hpp"
 #include "app/each/item_take.hpp"
 
+#include <list>
 #include <unordered_map>
 
 namespace klock {
@@ -54,6 +55,7 @@ class HeldItems {
   HeldItem* on_news(HoldNews& news);
   void on_loss_of_invocation();
 
+  std::size_t size() const { return held_.size(); }
   bool empty() const { return held_.empty() && open_starts_ == 0 && !is_clearing_; }
   bool lacks_marks() const { return lacks_marks_; }
 
@@ -76,7 +78,7 @@ class HeldItems {
   std::unordered_map<ItemIndex, HeldItem> held_;
   std::vector<HoldId> free_ids_;  // see id_of_row()
   std::shared_ptr<ItemTake> take_;
-  std::vector<std::pair<ItemIndex, HoldEnding>> unflushed_;
+  std::list<std::pair<ItemIndex, HoldEnding>> unflushed_;
   std::size_t marking_ = 0;                // the items that have succeeded, and are past their flush
   std::size_t open_starts_ = 0;            // see claim_of_start()
   std::vector<MarkName> needless_starts_;  // of the items that have their marks now

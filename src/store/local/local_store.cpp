@@ -23,6 +23,7 @@
 #include "store/local/session/token_hold.hpp"
 
 #include <sys/auxv.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -142,6 +143,13 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
     if (!directory_->cross_user().empty())
       findings.push_back(examine_cross_user_directory(directory_->cross_user()));
     return findings;
+  }
+  // The record of a holder has 4096 bytes at most.
+  std::optional<FreeSpace> free_space() override {
+    struct statvfs disk {};
+    if (statvfs(directory_->path().c_str(), &disk) != 0 || disk.f_blocks == 0) return std::nullopt;
+    return FreeSpace{std::uint64_t{disk.f_bavail} * disk.f_frsize,
+                     std::max<std::uint64_t>(disk.f_frsize, 4096)};
   }
   Status check_access(const Claim& claim, Instant, Interrupt) override {
     return directory_->check_writable(claim.lock.key);

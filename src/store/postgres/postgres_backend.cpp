@@ -16,6 +16,7 @@ namespace {
 // One client in this many tidies up, and may do so for far more clients than that.
 constexpr std::uint64_t k_tidy_share = 50;
 constexpr std::size_t k_events_to_count = 2000;
+constexpr std::size_t k_most_kept_events = 4000;  // each takes 1 KB of memory
 constexpr Duration k_count_interval = std::chrono::seconds(1);
 constexpr int k_tries_to_count = 5;
 constexpr Duration k_tidy_time = std::chrono::seconds(1);
@@ -60,7 +61,7 @@ void PostgresBackend::count_kept_events(bool is_last, Limits limits) {
   // On a distant server the counting must leave the connection to the items.
   if (next_count_ == k_never)
     next_count_ = BootClock::now() + std::max(k_count_interval, 50 * database().request_time());
-  if (!is_last && BootClock::now() < next_count_) return;
+  if (!is_last && BootClock::now() < next_count_ && uncounted_.size() < k_most_kept_events) return;
   next_count_ = k_never;
   for (int tries = is_last ? k_tries_to_count : 1; tries > 0 && !uncounted_.empty(); --tries) {
     auto counted = read_statistics(database(), prefix_, k_events_to_count, limits);

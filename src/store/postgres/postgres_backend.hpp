@@ -22,6 +22,8 @@
 #include "store/postgres/shared_connection.hpp"
 #include "store/postgres/sql/records.hpp"
 
+#include <deque>
+
 namespace klock::postgres {
 
 class PostgresBackend final : public rules::Backend {
@@ -70,7 +72,7 @@ class PostgresBackend final : public rules::Backend {
   std::shared_ptr<SharedConnection> connection_;
   const std::string prefix_;
   bool has_written_ = false;
-  std::vector<Event> uncounted_;
+  std::deque<Event> uncounted_;
   Instant next_count_ = k_never;  // while there is nothing to count
 };
 

@@ -56,6 +56,20 @@ def test_over_a_narrow_link_each_item_is_done_once_and_little_is_sent_twice(behi
 
 
 @pytest.mark.deep
+@servers
+def test_over_a_narrow_link_finished_items_keep_their_locks_through_a_slow_flush(behind, preload):
+    klock, items = behind(NarrowProxy, 125_000), range(3000)
+    klock.env.update(preload("e2e/support/odd_disk.c"), ODD_DISK=klock.directory, ODD_FILES=klock.directory)
+    first = each.start(klock, items, "--ttl", "9s", "-n50", each.ECHO)
+    assert holds_for(lambda: first.status is None, 15) and first.out
+    second = each.start(klock.direct, items, "--no-sync", "-n50", each.ECHO)
+    wait_until(lambda: len((first.out + second.out).split()) >= len(items), timeout=60, what="all items have started")
+    klock.let("flushed")
+    assert (first.wait(60), second.wait(60), first.err) == (0, 0, "")
+    assert sorted(map(int, (first.out + second.out).split())) == list(items)
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize("kind", ["redis"])
 def test_a_dry_run_over_a_narrow_link_makes_smaller_requests(behind):
     items = [f"{number:0100}" for number in range(1000)]

@@ -42,6 +42,7 @@ class HoldRequest {
                       }});
   }
 
+  std::size_t size() const { return parts_.size(); }
   // Gives each part its answer, in the order in which they were added. Blocks until `deadline` at most.
   void perform(Instant deadline, Interrupt interrupt) && {
     for (const Part& part : parts_) part.queue(deadline, interrupt);

@@ -52,7 +52,7 @@ struct HoldRow {
 
 class HoldTable {
  public:
-  static constexpr std::size_t k_rows = 32'768;
+  static constexpr std::size_t k_rows = 16'384;
   static constexpr std::size_t k_workers = 256;
 
   HoldTable() {}  // NOLINT(modernize-use-equals-default): rows take no memory until they are added

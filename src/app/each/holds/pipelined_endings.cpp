@@ -22,6 +22,13 @@ void PipelinedEndings::hurry(Duration time) {
   for (Entry& entry : entries_) entry.hold.ending.hurry(time, BootClock::now());
 }
 
+std::size_t PipelinedEndings::count_holds() const {
+  const auto is_held = [](const Entry& entry) {
+    return entry.hold.ending.stage() <= HoldEnding::Step::release;
+  };
+  return static_cast<std::size_t>(std::ranges::count_if(entries_, is_held));
+}
+
 void PipelinedEndings::add_descriptors(std::vector<int>& descriptors) const {
   for (const Entry& entry : entries_)
     if (entry.lock.hold) std::ranges::copy(entry.lock.hold->descriptors(), std::back_inserter(descriptors));

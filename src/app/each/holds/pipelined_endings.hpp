@@ -22,7 +22,7 @@ struct Round {
   HoldRequest request = {};
 };
 
-// For the thread of PipelinedHolds. Nobody renews these holds any more.
+// For the thread of PipelinedHolds. Nobody renews these holds any more; see LinkRate.
 class PipelinedEndings {
  public:
   explicit PipelinedEndings(LockStore& store) : store_(store) {}
@@ -33,6 +33,7 @@ class PipelinedEndings {
   void hurry(Duration time);
 
   std::size_t size() const { return entries_.size(); }
+  std::size_t count_holds() const;  // that are still to be released
   void add_descriptors(std::vector<int>& descriptors) const;
   struct Times {
     Instant due = k_never;  // of the first step

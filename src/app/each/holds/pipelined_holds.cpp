@@ -35,6 +35,7 @@ Status PipelinedHolds::open(Hold& hold, const Lease& lease) {
   note_lease(entries_[k_hold_of_invocation] = {{.name = {}, .lease = lease}, &hold}, lease.deadline);
   next_check_ = BootClock::now() + k_file_check_interval;
   due_ = next_due();
+  capacity_ = find_capacity();
   return {};
 }
 
@@ -148,15 +149,29 @@ std::vector<HoldNews> PipelinedHolds::take_news() {
   eventfd_t count = 0;
   eventfd_read(has_news_.get(), &count);
   const Locked locked(mutex_);
+  if (!news_.empty()) capacity_ = published_capacity_;
   return std::exchange(news_, {});
 }
 
 void PipelinedHolds::publish_news() {
   if (round_news_.empty()) return;
+  const StoreCapacity capacity = find_capacity();
   Locked locked(mutex_);
+  published_capacity_ = capacity;
   std::ranges::move(std::exchange(round_news_, {}), std::back_inserter(news_));
   locked.unlock();
   eventfd_write(has_news_.get(), 1);
+}
+
+StoreCapacity PipelinedHolds::find_capacity() const {
+  return {most_of_a_kind(), rate_.renewable_locks(), context_.store->diagnostics().free_space(),
+          entries_.size() - 1 + endings_.count_holds()};
+}
+
+// A round may have checks, takes and releases. Its size is right from the first, not only after one that was
+// too slow.
+std::size_t PipelinedHolds::most_of_a_kind() const {
+  return std::min(size_.get(), std::max(rate_.renewable_locks() / 3, RequestSize::k_few));
 }
 
 Instant PipelinedHolds::due() {
@@ -210,12 +225,19 @@ Instant PipelinedHolds::end_of_request(Instant now) {
   return hurry_ ? std::min(end, std::max(now + *hurry_, endings_.times().limit)) : end;
 }
 
+void PipelinedHolds::perform_request(Round& round) {
+  const std::size_t locks = round.request.size();
+  const Instant begun = BootClock::now();
+  std::exchange(round.request, {}).perform(round.deadline, round.interrupt);
+  if (has_leases_ && locks > 0 && !round.has_failed) rate_.note(locks, BootClock::now() - begun);
+}
+
 void PipelinedHolds::perform_round(Instant now) {
   Round round{now, end_of_request(now), Interrupt{interruption_.get()}, !has_leases_};
   const bool checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
   bool has_more_checks = false;
   Checks checks = checks_all ? choose_checks(now, has_more_checks) : Checks();
-  const std::size_t most = size_.get();
+  const std::size_t most = most_of_a_kind();
   const std::size_t count =
       std::max({checks.size(), take_ ? take_->claims.size() : 0, std::min(endings_.size(), most)});
   // A large request may run out of time, which must not cost the invocation its lease. If the renewal fails,
@@ -223,7 +245,7 @@ void PipelinedHolds::perform_round(Instant now) {
   const std::pair own_renewal(k_hold_of_invocation, Hold::Extend::yes);
   if (has_leases_ && count > RequestSize::k_few && std::erase(checks, own_renewal) > 0) {
     add_check(round, own_renewal.first, own_renewal.second);
-    std::exchange(round.request, {}).perform(round.deadline, round.interrupt);
+    perform_request(round);
     if (!round.has_failed) round.deadline = end_of_request(round.begun = BootClock::now());
   }
   const bool tells_of_size = has_leases_ && !round.has_failed;
@@ -231,13 +253,12 @@ void PipelinedHolds::perform_round(Instant now) {
   for (const auto& [id, extend] : checks) add_check(round, id, extend);
   if (take_) add_take(round);
   endings_.add_releases(round, most);
-  std::move(round.request).perform(round.deadline, round.interrupt);
-  take_.reset();
+  perform_request(round);
+  if (take_) answer_take();
   endings_.complete(round, most);
   for (auto& [id, outcome] : endings_.take_finished()) tell(id, std::move(outcome));
   if (tells_of_size)
     size_.note(count, BootClock::now() - round.begun, round.deadline - round.begun, round.has_failed);
-  published_size_ = size_.get();
   publish_news();
 
   const Instant rested = KeptConnection(*context_.store).end_round(false, round.deadline, round.interrupt);
@@ -258,7 +279,7 @@ void PipelinedHolds::perform_round(Instant now) {
 // The more holds there are, the less often each is checked, so that the checks leave time for the work.
 Duration PipelinedHolds::check_interval() const {
   return (has_leases_ ? k_check_interval : k_file_check_interval) *
-         static_cast<int>(1 + entries_.size() / std::max(size_.get(), 4 * RequestSize::k_few));
+         static_cast<int>(1 + entries_.size() / std::max(most_of_a_kind(), 4 * RequestSize::k_few));
 }
 
 // Renewals that are due soon come early, so that they share a round. If a round cannot take all that is due,
@@ -277,8 +298,8 @@ PipelinedHolds::Checks PipelinedHolds::choose_checks(Instant now, bool& has_more
       due.emplace_back(is_item, !renews, renews ? entry.renew_at : entry.check_from, id);
   }
   std::ranges::sort(due);
-  has_more = due.size() > size_.get();
-  due.resize(std::min(due.size(), size_.get()));
+  has_more = due.size() > most_of_a_kind();
+  due.resize(std::min(due.size(), most_of_a_kind()));
   Checks checks;
   for (const auto& [is_item, only_confirms, since, id] : due)
     checks.emplace_back(id, only_confirms && has_leases_ ? Hold::Extend::no : Hold::Extend::yes);
@@ -326,12 +347,13 @@ void PipelinedHolds::add_take(Round& round) {
   const Status can_mark = can_mark_ ? Status() : context_.store->facets().marks->prepare_marks();
   can_mark_ = can_mark.has_value();
   if (!can_mark) take_->error = can_mark.error();
-  if (!can_mark || take_->claims.empty()) return answer_take();
-  for (std::size_t i = 0; i < take_->claims.size(); ++i)
+  for (std::size_t i = 0; can_mark && i < take_->claims.size(); ++i)
     round.request.attempt(*take_->acquisitions.emplace_back(context_.store->acquire(take_->claims[i].second)),
                           [this, &round, i](Result<Attempt> attempt) {
                             on_attempt(round, i, std::move(attempt));
-                            if (i + 1 == take_->claims.size()) answer_take();
+                            // The local store releases one lock after another, and the workers need not wait
+                            // for that. With a server, the next take depends on the time of this round.
+                            if (!has_leases_ && i + 1 == take_->claims.size()) answer_take();
                           });
 }
 
@@ -354,10 +376,10 @@ void PipelinedHolds::on_attempt(Round& round, std::size_t index, Result<Attempt>
   if (lease != nullptr) take_->taken.back().descriptors = entry.hold->descriptors();
 }
 
-// The workers need not wait for the releases of this round.
 void PipelinedHolds::answer_take() {
   if (!take_->error && !has_leases_) show_new_descriptors(take_->taken);
   tell(k_no_hold, take_->error ? TakenLocks(Unexpected(*take_->error)) : std::move(take_->taken));
+  take_.reset();
   publish_news();
 }
 

@@ -4,10 +4,11 @@
 
 #include "app/each/holds/pipelined_endings.hpp"
 #include "app/each/holds/store_turn.hpp"
+#include "app/each/list/hold_limit.hpp"
+#include "app/each/list/link_rate.hpp"
 #include "supervise/guarded_command.hpp"
 #include "util/threads/thread.hpp"
 
-#include <atomic>
 #include <map>
 
 namespace klock {
@@ -71,14 +72,15 @@ class PipelinedHolds {
   void on_signal();
   void hurry(Duration time);
 
-  // How many claims take() should get at most. A round has so many of each kind of request.
-  std::size_t request_size() const { return published_size_; }
+  // As it was at the last call of open() or take_news(). The caller must keep to it: nothing renews a hold
+  // once end() has got it.
+  const StoreCapacity& capacity() const { return capacity_; }
 
   int fd() const { return has_news_.get(); }  // readable while take_news() has something
   std::vector<HoldNews> take_news();
 
  private:
-  static constexpr std::size_t k_most_of_a_kind = 2000;
+  static constexpr std::size_t k_most_of_a_kind = k_items_per_request;
 
   struct Entry {
     HeldLock lock;
@@ -103,6 +105,9 @@ class PipelinedHolds {
   Instant next_due();
   void note_lease(Entry& entry, Instant deadline);
   void lose(HoldId id, Lost loss);
+  StoreCapacity find_capacity() const;
+  std::size_t most_of_a_kind() const;
+  void perform_request(Round& round);
   void perform_round(Instant now);
   Duration check_interval() const;
   Instant end_of_request(Instant now);
@@ -123,11 +128,13 @@ class PipelinedHolds {
   Fd has_requests_, has_news_;
   Fd interruption_;  // a timer that ends a round which does not know of hurry() yet
 
-  std::atomic<std::size_t> published_size_ = k_most_of_a_kind;
+  StoreCapacity capacity_;
+
   Mutex mutex_;
   std::vector<std::function<void()>> requests_ KLOCK_GUARDED_BY(mutex_);
   bool is_woken_ KLOCK_GUARDED_BY(mutex_) = false;
   std::vector<HoldNews> news_ KLOCK_GUARDED_BY(mutex_);
+  StoreCapacity published_capacity_ KLOCK_GUARDED_BY(mutex_);
 
   // These belong to work().
   std::map<HoldId, Entry> entries_;
@@ -136,6 +143,7 @@ class PipelinedHolds {
   std::vector<HoldNews> round_news_;
   RenewalTries tries_{ttl_};
   RequestSize size_{k_most_of_a_kind, k_most_of_a_kind};
+  LinkRate rate_{ttl_};
   Backoff pauses_{Milliseconds(20), k_longest_renewal_pause};
   Instant due_{}, next_check_{}, next_renewal_ = k_never, not_before_{};
   std::optional<Duration> hurry_;

@@ -15,6 +15,8 @@ constexpr Duration k_idle_inspection_life = std::chrono::milliseconds(500);
 // With a delay, locks are taken only for the starts within this time. The rest of the second is for the time
 // that each start takes.
 constexpr Duration k_time_ahead = k_longest_wait_for_worker / 2;
+// Ready items wait so long for others that would share their command.
+constexpr Duration k_longest_refill = k_longest_wait_for_worker * 3 / 4;
 constexpr std::size_t k_least_window = 16;
 constexpr Duration k_flush_interval = std::chrono::seconds(1);
 // This bounds the work that an outage of the store and the death of the host repeat. It counts from the end
@@ -45,7 +47,9 @@ Schedule::Step Schedule::next_step(Instant now) const {
     const bool has_more =
         request_ != Request::none || (is_delayed(now) && !is_halted_ && (has_queue() || !ready_.empty()));
     const bool is_needed_now = step.kind == wait && commands_ == 0 && (!has_more || awaits_marks(now));
-    if (now >= next_flush_ || is_needed_now) return {flush};
+    // The rest of the room keeps the workers busy during the flush.
+    const bool needs_room = has_queue() && unflushed_ >= room_for_locks();
+    if (now >= next_flush_ || is_needed_now || needs_room) return {flush};
     step.until = std::min(step.until, next_flush_);
   }
   if (step.kind != wait || is_aborted_ || request_ != Request::none) return step;
@@ -62,27 +66,36 @@ std::size_t Schedule::most_ready_items(Instant now) const {
   const Instant first = is_launching_ ? now + limits_.delay : std::max(now, next_start_);
   const Instant last = now + k_time_ahead;
   const std::size_t starts = first > last ? 0 : 1 + static_cast<std::size_t>((last - first) / limits_.delay);
-  return (starts - std::min(starts, retries_.count_due(last))) * limits_.max_args;
+  return (starts - std::min(starts, retries_.count_due(last))) * hold_limit_.items_of_command();
+}
+
+// How many further locks the limit allows. They and the ready items make whole commands.
+std::size_t Schedule::room_for_locks() const {
+  const std::size_t free = hold_limit_.locks() - std::min(held_, hold_limit_.locks());
+  return free - std::min(free, (ready_.size() + free) % hold_limit_.items_of_command());
 }
 
 // With locks ahead, the invocation asks for more only when half of them are used, so that each request is for
 // many.
 std::size_t Schedule::wanted_locks(Instant now) const {
-  const std::size_t needed = (limits_.parallel - commands_) * limits_.max_args;
-  const std::size_t ahead = ahead_.commands() * limits_.max_args;
+  const std::size_t of_command = hold_limit_.items_of_command();
+  const std::size_t needed = (limits_.parallel - commands_) * of_command;
+  const std::size_t ahead = std::min(ahead_.commands(), hold_limit_.locks_ahead() / of_command) * of_command;
   if (ready_.size() >= needed + (ahead + 1) / 2) return 0;
-  const std::size_t held = running() + ready_.size() + returning();
   const std::size_t most = std::min(needed + ahead, most_ready_items(now));
-  return std::min({most - std::min(most, ready_.size()),
-                   limits_.most_holds - std::min(held, limits_.most_holds), most_in_take_});
+  return std::min({most - std::min(most, ready_.size()), room_for_locks(), hold_limit_.in_request()});
+}
+
+Instant Schedule::end_of_refill() const {
+  return ready_.empty() ? k_never : ready_.front().since + k_longest_refill;
 }
 
 std::optional<Schedule::Step> Schedule::next_start(Instant now) const {
   if (is_stalled_ || awaits_marks(now) || is_delayed(now)) return std::nullopt;
   if (!ready_.empty() && commands_ < limits_.parallel) {
-    const bool gets_more =
-        !has_refilled_ && (request_ == Request::take || (!queue_.empty() && wanted_locks(now) > 0));
-    if (ready_.size() >= limits_.max_args || !gets_more) return Step{Step::Kind::start};
+    const bool gets_more = !has_refilled_ && now < end_of_refill() &&
+                           (request_ == Request::take || (!queue_.empty() && wanted_locks(now) > 0));
+    if (ready_.size() >= hold_limit_.items_of_command() || !gets_more) return Step{Step::Kind::start};
   }
   return retries_.find_due(now) ? std::optional(Step{Step::Kind::retry}) : std::nullopt;
 }
@@ -110,6 +123,7 @@ Schedule::Step Schedule::next_step_of_work(Instant now) const {
   // On a distant store, an inspection is good for only one take.
   if (now >= inspect_at && step.kind != take) return {inspect};
   step.until = std::min({step.until, stale_at, inspect_at, retries_.next_due_after(now)});
+  if (limits_.max_args > 1 && end_of_refill() > now) step.until = std::min(step.until, end_of_refill());
   for (const Instant time : {next_start_ - k_time_ahead, next_start_})
     if (has_delay() && time > now) step.until = std::min(step.until, time);
   return step;
@@ -260,7 +274,7 @@ Items Schedule::begin_take(const Choose& choose, Instant now) {
   const auto end = queue_.begin() + static_cast<std::ptrdiff_t>(places.back() + 1);
   queue_.erase(std::remove_if(queue_.begin(), end, is_taken), end);
   takeable_ -= places.size();
-  held_with_take_ = commands_ + (ready_.size() + places.size()) / limits_.max_args;
+  held_with_take_ = commands_ + (ready_.size() + places.size()) / hold_limit_.items_of_command();
   request_ = Request::take;
   asked_at_ = now;
   return asked_;
@@ -268,11 +282,11 @@ Items Schedule::begin_take(const Choose& choose, Instant now) {
 
 void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant now) {
   request_ = Request::none;
-  has_refilled_ = true;
   const Items items = std::exchange(asked_, {});
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!ends[i]) ready_.push_back({items[i], now});
   const bool has_all = std::ranges::none_of(ends, &std::optional<ItemEnd>::has_value);
+  has_refilled_ = !has_all || items.size() < hold_limit_.in_request();
   ahead_.on_taken(inspection_time_ + (now - asked_at_), held_with_take_, has_all,
                   !is_shared_ && !has_lost_race_);
   for (std::size_t i = 0; i < items.size(); ++i)
@@ -281,7 +295,8 @@ void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant
 
 Items Schedule::start(const std::function<bool(ItemIndex)>& fits) {
   Items items;
-  while (!ready_.empty() && items.size() < limits_.max_args && (fits(ready_.front().item) || items.empty())) {
+  const std::size_t most = hold_limit_.items_of_command();
+  while (!ready_.empty() && items.size() < most && (fits(ready_.front().item) || items.empty())) {
     tally_.set(items.emplace_back(ready_.front().item), ItemState::running);
     ready_.pop_front();
   }
@@ -436,6 +451,11 @@ void Schedule::note_counts(bool are_complete, Instant now) {
 void Schedule::note_end_of_own_items(Instant now) {
   if (limits_.patience && queue_.empty() && given_back_.empty() && asked_.empty() && !has_own_items())
     limit_ = std::min(limit_, now + *limits_.patience);
+}
+
+void Schedule::note_locks(std::size_t held, const StoreCapacity& capacity) {
+  held_ = held;
+  hold_limit_.set_capacity(capacity);
 }
 
 void Schedule::put_off_requests(Instant until) {

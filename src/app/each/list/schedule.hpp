@@ -3,6 +3,7 @@
 // dispatcher performs each step, and reports the result.
 #pragma once
 
+#include "app/each/list/hold_limit.hpp"
 #include "app/each/list/lookahead.hpp"
 #include "app/each/list/retries.hpp"
 #include "app/each/list/tally.hpp"
@@ -30,7 +31,7 @@ struct ItemCounts {
 struct ScheduleLimits {
   std::size_t parallel = 1;
   std::size_t max_args = 1;
-  std::size_t most_holds = SIZE_MAX;  // at least `parallel` times `max_args`
+  std::size_t most_holds = SIZE_MAX;  // at least `parallel` times `max_args`; HoldLimit may allow fewer
   // The limit of the wait for others' items, from the end of our own; nullopt: none.
   std::optional<Duration> patience = {};
   std::optional<std::size_t> most_failures = {};
@@ -59,6 +60,9 @@ struct Crowd {
 // A command that waits for a retry keeps its worker, and its items count as running. Ready items start before
 // it, because their locks are given back after a second. With a delay, the retries that are due reduce the
 // locks that are taken, so they get their turn too.
+//
+// An item keeps its lock until it has its mark, so a slow flush or link can bring the invocation to its
+// HoldLimit. It then takes locks only as others are released.
 //
 // Every five to ten seconds, a recount (tally.hpp) takes the place of a wait. It changes only the counts.
 class Schedule {
@@ -143,7 +147,8 @@ class Schedule {
   void put_off_next_pass(Instant until) { next_pass_ = std::max(next_pass_, until); }
   void inspect_all_items() { inspects_all_ = true; }               // even if the invocation is alone
   void set_stalled(bool is_stalled) { is_stalled_ = is_stalled; }  // nothing starts meanwhile
-  void limit_takes(std::size_t items) { most_in_take_ = std::min(items, k_items_per_request); }
+  // Call it before each next_step(). `held` counts each lock from begin_take() until its release is over.
+  void note_locks(std::size_t held, const StoreCapacity& capacity);
   void end_with_this_pass() { is_last_pass_ = true; }
   // Nothing further starts; `finish` comes when the running items have ended.
   void halt();
@@ -171,7 +176,9 @@ class Schedule {
   bool has_delay() const { return limits_.delay > Duration::zero(); }
   bool is_delayed(Instant now) const { return has_delay() && (is_launching_ || now < next_start_); }
   std::size_t most_ready_items(Instant now) const;
+  std::size_t room_for_locks() const;
   std::size_t wanted_locks(Instant now) const;
+  Instant end_of_refill() const;
   std::optional<Step> next_start(Instant now) const;
   Instant next_idle_inspection() const;
   Step next_step_of_work(Instant now) const;
@@ -188,6 +195,7 @@ class Schedule {
   Tally tally_;
   Pace pace_;
   Lookahead ahead_{limits_.parallel};
+  HoldLimit hold_limit_{limits_.parallel, limits_.max_args, limits_.most_holds};
   ItemIndex first_unread_ = 0;
   std::deque<ItemIndex> queue_;  // the rest of this pass
   Items passed_over_;
@@ -195,7 +203,7 @@ class Schedule {
   Items inspected_retries_;         // by the inspection that is under way
   Items asked_;                     // by the take that is under way
   std::size_t held_with_take_ = 0;  // for so many commands the invocation has wanted locks
-  std::size_t most_in_take_ = k_items_per_request;
+  std::size_t held_ = 0;            // see note_locks()
   std::deque<TimedItem> ready_;
   std::deque<TimedItem> succeeded_;  // the oldest still has no mark
   Items given_back_;                 // left, but not yet in `queue_` again
@@ -217,7 +225,7 @@ class Schedule {
   bool is_shared_ = false;  // other invocations may be at work, so an inspection is soon out of date
   bool inspects_all_ = false;
   bool has_lost_race_ = false;
-  bool has_refilled_ = false;  // a take has ended since the last start
+  bool has_refilled_ = false;  // since the last start, a take has shown that no more items are at hand
   bool is_launching_ = false;  // on_launch() is still to come; only with a delay
   bool is_flushing_ = false;
   bool is_stalled_ = false;

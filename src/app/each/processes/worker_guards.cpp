@@ -61,8 +61,7 @@ ScheduleLimits WorkerGuards::limits() const {
   const std::size_t for_locks =
       has_leases ? SIZE_MAX
                  : (free - std::min(free, parallel * k_descriptors_of_worker)) / k_descriptors_of_lock;
-  // The table also has the failed items whose release is under way.
-  const std::size_t most_holds = std::clamp(for_locks, parallel, HoldTable::k_rows / 2);
+  const std::size_t most_holds = std::clamp(for_locks, parallel, HoldTable::k_rows);
   return {parallel,
           std::min(request.max_args, most_holds / parallel),
           most_holds,

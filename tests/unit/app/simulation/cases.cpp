@@ -132,6 +132,26 @@ TEST(BatchSimulation, AfterALostReplyOnlyAHolderThatCameDuringTheCommandCostsThe
   }
 }
 
+// About 3 Mbit/s and 1 Mbit/s.
+TEST(BatchSimulation, OnANarrowLinkEachFinishedItemKeepsItsLockThroughASlowFlush) {
+  for (const auto& [ttl, per_lock] :
+       {std::pair(seconds(15), 1500), {seconds(15), 4500}, {seconds(120), 4500}})
+    for (const ScheduleLimits& limits : {ScheduleLimits{1, 100}, {8, 1000}, {16, 1}}) {
+      SCOPED_TRACE(testing::Message() << ttl.count() << " s, " << per_lock << " us, -n" << limits.max_args);
+      Simulation simulation({.items = 4000,
+                             .limits = limits,
+                             .ttl = ttl,
+                             .round_trip = Milliseconds(20),
+                             .time_per_lock = std::chrono::microseconds(per_lock),
+                             .longest_command = Milliseconds(10),
+                             .flush_time = seconds(20)},
+                            1);
+      ASSERT_FALSE(HasFailure());
+      check_end(simulation);
+      EXPECT_EQ(simulation.status(), 0);
+    }
+}
+
 TEST(BatchSimulation, ShortItemsRunAtTheirOwnRateOnADistantStore) {
   Simulation simulation({.items = 3000, .round_trip = Milliseconds(20), .longest_command = Milliseconds(4)},
                         1);

@@ -94,9 +94,9 @@ void SimulatedInvocation::follow() {
 }
 
 void SimulatedInvocation::work() {
-  holds_.work();
+  world_.use_link(link_free_at_, [this] { holds_.work(); });
   is_in_round_ = true;
-  at(world_.now + world_.one_way() + Duration(1000), [this] {
+  at(link_free_at_ + world_.one_way() + Duration(1000), [this] {
     is_in_round_ = false;
     dispatcher_.take_hold_news();
   });
@@ -104,8 +104,8 @@ void SimulatedInvocation::work() {
 
 void SimulatedInvocation::run(std::function<void()> task, std::function<void()> then) {
   at(world_.now + world_.one_way(), [this, task = std::move(task), then = std::move(then)] {
-    task();
-    at(world_.now + world_.one_way(), then);
+    world_.use_link(link_free_at_, task);
+    at(link_free_at_ + world_.one_way(), then);
   });
 }
 
@@ -125,7 +125,7 @@ void SimulatedInvocation::note_start(const HeldItem& item) {
   const ItemIndex index = item.index;
   World::Work& work = world_.works[item.claim.lock.key];
   EXPECT_TRUE(world_.has_long_outage() || work.owed_by.empty()) << index << " has succeeded already";
-  EXPECT_EQ(std::ranges::count(starts_, index), 0) << index << " has a second turn";
+  EXPECT_TRUE(started_.insert(index).second) << index << " has a second turn";
   ++work.starts;
   starts_.push_back(index);
 }

@@ -69,9 +69,10 @@ class SimulatedInvocation final : CommandRunner, TaskRunner {
   std::map<std::size_t, Command> commands_;  // each gets a worker of its own
   std::size_t workers_ = 0;
   Items starts_;
+  std::set<ItemIndex> started_;
   std::vector<std::string> unflushed_;
   Instant next_advance_ = k_never, next_work_ = k_never;
-  Instant next_launch_{};
+  Instant next_launch_{}, link_free_at_{};
   bool is_in_round_ = false;
   Instant ended_at_ = k_never;
 };

@@ -31,7 +31,8 @@ class Session final : public Hold {
 
   void begin(bool, Instant, Interrupt) {}
   void cancel(const WaitEnd&, Instant) {}
-  Result<Attempt> attempt(bool, Instant, Interrupt) {
+  Result<Attempt> attempt(bool, Instant deadline, Interrupt) {
+    KLOCK_CHECK(pass_link(1, deadline));
     return request(world_, [this]() -> Attempt {
       if (claim_.once && world_.works[claim_.lock.key].is_marked) return Completed{};
       if (world_.holder_of(key_) != nullptr) return Busy{};
@@ -40,14 +41,16 @@ class Session final : public Hold {
       return Lease{world_.now, lease_deadline(world_.now, claim_.ttl), lock.fence};
     });
   }
-  Result<Renewal> check(Extend extend, Instant, Interrupt) override {
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt) override {
+    KLOCK_CHECK(pass_link(1, deadline));
     return request(world_, [&]() -> Renewal {
       if (!is_ours()) return Gone{};
       if (extend == Extend::yes) world_.locks[key_].expires = end_of_lease();
       return Renewed{lease_deadline(world_.locks[key_].expires - claim_.ttl, claim_.ttl)};
     });
   }
-  Result<ReleaseResult> release(const HoldEnd& end, Instant, Interrupt) override {
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt) override {
+    KLOCK_CHECK(pass_link(2, deadline));
     bool arrives = true;
     const auto& loses = world_.scene.loses_release;
     const bool is_lost = end.write_mark && loses && loses(world_, key_, arrives);
@@ -58,12 +61,21 @@ class Session final : public Hold {
   Status set_command_started(bool) override { return {}; }
 
  private:
+  Status pass_link(int size, Instant deadline) const {
+    if (world_.scene.time_per_lock == Duration()) return {};
+    if (world_.now >= deadline) return failure(ErrorKind::unreachable, "no reply in time");
+    world_.now += size * world_.scene.time_per_lock;
+    return {};
+  }
   Instant end_of_lease() const { return world_.now + claim_.ttl; }
   bool is_ours() const {
     const World::Lock* const lock = world_.holder_of(key_);
     return lock != nullptr && lock->token == claim_.token.value;
   }
   ReleaseResult end_hold(const HoldEnd& end) {
+    EXPECT_TRUE(is_ours() || world_.works[key_].is_marked ||
+                world_.works[key_].owed_by != claim_.token.value || !world_.keeps_finished_locks())
+        << key_ << " has lost its lock before its mark";
     if (!is_ours()) return {world_.holder_of(key_) != nullptr ? Released::not_mine : Released::gone};
     if (end.write_mark) set_mark(world_, key_);
     const World::Work& work = world_.works[key_];
@@ -191,6 +203,12 @@ World::~World() {
 bool World::loses_reply() {
   if (!loses_reply_) loses_reply_ = happens(scene.lost_reply_percent);
   return *loses_reply_;
+}
+
+void World::use_link(Instant& link, const std::function<void()>& requests) {
+  const Instant begun = std::exchange(now, std::max(now, link));
+  requests();
+  link = std::exchange(now, begun);
 }
 
 bool World::step() {

@@ -17,6 +17,7 @@ struct Scene {
   ScheduleLimits limits = {};
   Duration ttl = std::chrono::seconds(30);
   Duration round_trip{};
+  Duration time_per_lock{};  // that a take or a check keeps the link busy; a release needs twice as much
   Duration longest_command = Milliseconds(1);
   Duration flush_time{};
   unsigned failing_percent = 0;
@@ -54,9 +55,12 @@ class World {
   void at(Instant time, std::function<void()> event) {
     events_.emplace(std::max(time, now), std::move(event));
   }
+  // Calls `requests`, which begin when `link` is free, and then keep it busy. Other events go on meanwhile.
+  void use_link(Instant& link, const std::function<void()>& requests);
   bool step();  // false: nothing is left to happen
   // Whether leases may run out. An item whose mark comes late may then be done again.
   bool has_long_outage() const { return scene.outage_for > scene.ttl / 3; }
+  bool keeps_finished_locks() const { return !has_long_outage() && !scene.loses_release; }
 
   std::unique_ptr<LockStore> open_store();
   const Lock* holder_of(const std::string& key) const;  // nullptr: it is free

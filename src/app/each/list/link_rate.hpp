@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: MIT
+// How many locks an invocation of `klock each` can renew and release in time, judging by its last requests.
+#pragma once
+
+#include "jobs/request_size.hpp"
+#include "lease/lease_times.hpp"
+
+#include <cstdint>
+#include <optional>
+
+namespace klock {
+
+// Pure. One request about each lock may take a quarter of the time between two renewals. The rest is for the
+// takes and the inspections that share the link, and for releases, which are larger than other requests. So a
+// release is done long before its lease ends, and needs no renewal while it waits for its turn.
+class LinkRate {
+ public:
+  explicit LinkRate(Duration ttl) : period_(renewal_interval(ttl) / 4) {}
+
+  // A request about `locks` locks has been answered after `took`.
+  void note(std::size_t locks, Duration took) {
+    if (locks <= RequestSize::k_few) latency_ = std::min(took, latency_.value_or(took));
+    locks_ += static_cast<double>(locks);
+    time_ += took - std::min(took, latency_.value_or(Duration()));
+    if (time_ <= period_) return;
+    locks_ = locks_in_period();
+    time_ = period_;
+  }
+
+  std::size_t renewable_locks() const {
+    if (time_ == Duration()) return SIZE_MAX;
+    return std::max(static_cast<std::size_t>(locks_in_period()), RequestSize::k_few);
+  }
+
+ private:
+  double locks_in_period() const {
+    return locks_ * static_cast<double>(period_.count()) / static_cast<double>(time_.count());
+  }
+
+  const Duration period_;
+  std::optional<Duration> latency_;  // of the quickest request for few locks; fewer locks would not save it
+  // The last requests were about so many locks, and took so long beyond the latency. Older ones fade out once
+  // that time has reached the period.
+  double locks_ = 0;
+  Duration time_{};
+};
+
+}  // namespace klock

@@ -6,7 +6,7 @@ add_executable(klock_fault_job job.c)
 set_target_properties(klock_fault_job PROPERTIES C_STANDARD 11 COMPILE_OPTIONS "-O1;-Wall;-Wextra;-Werror")
 target_link_options(klock_fault_job PRIVATE -static)  # it is started many thousand times
 
-add_library(klock_fault_clock MODULE clock.c)
+add_library(klock_fault_clock MODULE clock.c disk.c)
 set_target_properties(klock_fault_clock PROPERTIES PREFIX "" C_STANDARD 11 COMPILE_OPTIONS "-O1;-Wall;-Wextra;-Werror")
 
 set(in_ci local direct postgres)
@@ -66,3 +66,4 @@ klock_fault_bug(early_release supervise/guard.cpp direct exclusion)
 klock_fault_bug(late_deadline store/redis/session/script_session.cpp direct exclusion)
 klock_fault_bug(minority store/redlock/redlock_session.cpp redlock exclusion)
 klock_fault_bug(release_before_mark app/each/held_items.cpp direct repeated --contenders batches)
+klock_fault_bug(too_many_locks app/each/list/schedule.cpp direct repeated --contenders batches)

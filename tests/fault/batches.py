@@ -12,7 +12,8 @@ from newest import forgot, is_disturbed, was_stopped_by_a_fault
 from tolerances import MSEC, stalled
 
 WEIGHTS = {"drain": 30, **{kind: weight for kind, weight in faults.WEIGHTS.items() if "waiter" not in kind}}
-LENGTHS = {"drain": (3500, 4000), "far": (2000, 6000), "narrow": (2000, 6000)}  # ms; a drain is waited for after that time
+# In ms; a drain is waited for after that time.
+LENGTHS = {"drain": (3500, 4000), "far": (2000, 6000), "narrow": (2000, 6000), "slow_flush": (1500, 6000)}
 KILLED = -9
 DRAINED_WITHIN = 2000 * MSEC
 LONGEST_AHEAD = 1000 * MSEC
@@ -113,6 +114,14 @@ def was_taken_before_late_mark(journal, run, own, ns):
             all(was_stopped_by_a_fault(journal, earlier) for earlier in own if earlier.end and earlier.end < ns))
 
 
+def may_lack_mark(journal, run, ns):
+    """Whether a fault excuses that the item of `run`, which has succeeded, has neither its lock nor its mark at `ns`. A fault
+    does so only if it has met the item's lease, or the lease of its call that was running by then. A slow flush never does."""
+    turn = copy.copy(run)
+    turn.start, turn.exit = max(run.start, run.begin - LONGEST_AHEAD - run.ttl), min(run.exit, ns)
+    return (run.limit and run.status != 0) or was_stopped_by_a_fault(journal, turn) or forgot(journal, run.start, ns)
+
+
 def violations_of_drain(journal, run):
     """A drain is no excuse in violations(), so the running items of a drained call must get their marks."""
     if run.drained and run.begin > run.drained + DRAINED_WITHIN + stalled(journal, run.drained, run.begin):
@@ -135,8 +144,7 @@ def violations(journal, runs):
                 yield "repeated", run.begin, f"{run} began after its mark", (run.who,)
     for own in runs.values():
         for a, b in zip(own, own[1:]):
-            may_lack_mark = (a.limit and a.status != 0) or was_stopped_by_a_fault(journal, a) or forgot(journal, a.start, b.begin)
-            if a.end and not may_lack_mark and not (b.fence < a.fence and is_disturbed(journal, b, b.begin)):
+            if a.end and not may_lack_mark(journal, a, b.begin) and not (b.fence < a.fence and is_disturbed(journal, b, b.begin)):
                 yield "repeated", b.begin, f"{b} began after the undisturbed success of {a}", (a.who, b.who)
         for index, run in enumerate(own):
             attempts = [earlier for earlier in own[:index] if earlier.who == run.who]

@@ -94,8 +94,8 @@ class Contenders:
             return scripts.argv(step.script, klock, job, [self._job, "linger", *of_hold, str(scripts.TRAP_MS)])
         return [*klock, "--", *job]
 
-    def run(self, number, count, step):
-        """One step of that contender, to its end."""
+    def run(self, number, count, step, items=None):
+        """One step of that contender, to its end. `items` take the place of the usual list of a batch."""
         who, host = f"c{number}.{count}", number % HOSTS
         mark = f"{os.getpid()}.{who}"
         env = {**self._environment, **self._environment_of(host), scripts.MARK: mark}
@@ -113,7 +113,7 @@ class Contenders:
         if self._store.user(host):
             self._writer.note("user", who, self._store.user(host))
             argv = [*self._store.as_user(host), *argv]
-        items = batches.inbox() if step.parallel else []
+        items = (items or batches.inbox()) if step.parallel else []
         if items:
             self._writer.note("list", who, *items)
         with open(os.path.join(self._directory, "errors"), "ab") as errors, tempfile.TemporaryFile("w+") as lines:

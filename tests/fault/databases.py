@@ -56,8 +56,8 @@ class Database(Store):
     def begin_far(self, host):
         return self._disturb(host, "delay", FAR_MS)
 
-    def begin_narrow(self, host):
-        return self._disturb(host, "narrow", NARROW_BYTES)
+    def begin_narrow(self, host, rate=NARROW_BYTES):
+        return self._disturb(host, "narrow", rate)
 
     def begin_crash_server(self):
         self._primary.crash()

@@ -8,12 +8,12 @@ but the commands' own journal.
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
 timeline, and status 1. --finds: the other way round, for a klock with a fault of its own. --keep leaves the journal. The
-programs are those of build/dev if not named; a static klock gets no steps of the wall clock.
+programs are those of build/dev if not named; a static klock gets no steps of the wall clock, and no slow flush.
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
 --one-of, and `newest` use --latest and --replace, which a Redlock refuses. `batches` call `klock each`, are drained too, and get
-slow and narrow links.
+slow and narrow links, and slow flushes.
 
 On the store `plain` no host may run scripts in Redis, and on `mixed` half of the hosts may."""
 import argparse
@@ -33,6 +33,7 @@ sys.path[:0] = [os.path.join(HERE, "../e2e"), os.path.join(HERE, "../support")]
 
 # pylint: disable=wrong-import-position
 import batches  # noqa: E402
+import disks  # noqa: E402
 import faults  # noqa: E402
 import plan  # noqa: E402
 import scripts  # noqa: E402
@@ -83,14 +84,17 @@ class Test:
         self._pulses = [subprocess.Popen([job, "pulse", self.path, str(cpu)]) for cpu in sorted(os.sched_getaffinity(0))]
         clocks = Clocks(directory, clock) if can_step(klock) else None
 
+        self._disks = disks.Disks(directory) if clocks and options.contenders == "batches" else None
+
         def environment_of(host):
-            return {**self._store.environment(host), **(clocks.environment(host) if clocks else {})}
+            return {name: value for part in (self._store, clocks, self._disks) if part for name, value in part.environment(host).items()}
         steps, weights = CONTENDERS[options.contenders]
         if options.contenders == "batches":
-            weights = {**weights, **self._store.links}
+            weights = {**weights, **self._store.links, **({"slow_flush": 20} if self._disks else {})}
         self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes_of(number % plan.HOSTS)),
                                       klock, job, self.path, self._writer, self._klock.env, environment_of, directory, self._store)
-        self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer, self._klock_of, weights, options.without)
+        self.storm = Storm(options.seed, self._store, clocks, self._disks, self._contenders, self._writer, self._klock_of, weights,
+                           options.without)
         self.begun = time.monotonic()
         self.seconds = 0.0
 
@@ -99,21 +103,34 @@ class Test:
         env = {**self._klock.env, **self._store.administrator_environment(host)}
         return [*self._store.as_user(host), "env", *(f"{name}={value}" for name, value in env.items()), self._klock.path]
 
+    def _has_found(self, journal):
+        return any(violation.law == self._options.finds for violation in check(journal, self._store.in_order).violations)
+
+    def _flush_slowly(self):
+        """A stall of the machine may excuse what --finds looks for."""
+        for count in range(5 if self._options.finds else 1):
+            disks.flush_slowly_on_a_narrow_link(count, self._contenders, self._store, self._disks, self._writer, self._reader)
+            if self._has_found(self._reader.read()):
+                break
+
     def run(self):
         """The journal, and the violations."""
         if self._options.contenders == "runs" and self._store.in_order and "freeze_waiters" not in self._options.without:
             freeze_a_row(self._contenders, self._klock, self._writer, self._reader)
+        if self._disks and self._store.links:
+            self._flush_slowly()
+        wanted = self._options.holds + (self._reader.read().ended if self._disks else 0)
         self._contenders.start()
         self.storm.start()
         end = self.begun + self._options.limit
         journal, look_at = self._reader.read(), 0.0
-        enough = float("inf") if self._options.finds else self._options.holds
+        enough = float("inf") if self._options.finds else wanted
         while journal.ended < enough and time.monotonic() < end and not self.storm.error:
             time.sleep(0.2)
             journal = self._reader.read()
             if self._options.finds and time.monotonic() >= look_at:
                 look_at = time.monotonic() + 2
-                if any(violation.law == self._options.finds for violation in check(journal, self._store.in_order).violations):
+                if self._has_found(journal):
                     break
         self.seconds = time.monotonic() - self.begun
         self.storm.stop()
@@ -123,7 +140,7 @@ class Test:
         verdict = check(journal, self._store.in_order)
         if self.storm.error:
             found.append(self._violation("test", f"a fault could not be brought about: {self.storm.error!r}"))
-        if journal.ended < self._options.holds and not self._options.finds:
+        if journal.ended < wanted and not self._options.finds:
             found.append(self._violation("progress", f"only {journal.ended} holds in {self.seconds:.0f} s"))
         return journal, verdict._replace(violations=verdict.violations + found)
 
@@ -147,7 +164,7 @@ class Test:
     def _clear_store(self):
         """Who takes each name once more clears away who has died."""
         found = []
-        items = {name for hold in self._reader.read().holds.values() for name in hold.list}
+        items = {name for hold in self._reader.read().holds.values() if hold.name != disks.NAME for name in hold.list}
         for host in {self._store.user(host): host for host in range(plan.HOSTS)}.values():
             for name in plan.ITEMS if self._options.contenders == "pools" else [*plan.NAMES, *sorted(items)]:
                 done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")

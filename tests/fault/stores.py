@@ -152,8 +152,8 @@ class Direct(Servers):
     def begin_far(self, host):
         return self._proxies.disturb(host, "delay", FAR_MS)
 
-    def begin_narrow(self, host):
-        return self._proxies.disturb(host, "narrow", NARROW_BYTES)
+    def begin_narrow(self, host, rate=NARROW_BYTES):
+        return self._proxies.disturb(host, "narrow", rate)
 
     def begin_restart(self):
         self._server.kill()

@@ -23,11 +23,11 @@ def as_prey(runs):
 
 
 class Storm(threading.Thread):
-    def __init__(self, seed, store, clocks, contenders, writer, klock_of, weights, without):
+    def __init__(self, seed, store, clocks, disks, contenders, writer, klock_of, weights, without):
         """`klock_of(host)`: the words that call klock as an administrator there.
         `weights`: of the faults that befall the contenders' processes. `without`: kinds of faults that are left out."""
         super().__init__(daemon=True)
-        self._clocks = clocks
+        self._clocks, self._disks = clocks, disks
         weights = {**({"step_clock": 4} if clocks else {}), **weights, **store.weights}
         self._plan = plan.faults(seed, {kind: weight for kind, weight in weights.items() if kind not in without},
                                  {**faults.LENGTHS, **batches.LENGTHS, **store.lengths})
@@ -47,6 +47,8 @@ class Storm(threading.Thread):
                     break
                 if fault.kind == "step_clock":
                     self._step_clock(fault)
+                elif fault.kind == "slow_flush":
+                    self._slow_flush(fault)
                 elif fault.kind == "fade":
                     self._fade()
                 elif fault.kind in (*self._store.on_hosts, *self._store.links):
@@ -134,6 +136,12 @@ class Storm(threading.Thread):
         host, way = divmod(int(fault.target * plan.HOSTS * len(STEPS)), len(STEPS))
         number = self._note("step_clock", f"host{host}")
         self._undo_later(fault.length_ms, self._clocks.begin_step(host, STEPS[way]), number)
+
+    def _slow_flush(self, fault):
+        host = int(fault.target * plan.HOSTS)
+        if not self._disks.is_slow(host):
+            number = self._note(fault.kind, f"host{host}")
+            self._undo_later(fault.length_ms, self._disks.begin_slow_flush(host), number)
 
     def _join(self, host, undo):
         undo()

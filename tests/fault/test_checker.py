@@ -281,6 +281,17 @@ def test_an_item_that_starts_after_its_mark_or_again_in_one_call_is_found():
     assert found(call("c0.0", 50, 0, (10, 20, False), (30, 40, True))) == ["repeated"]
 
 
+def test_a_finished_item_that_is_repeated_is_found_unless_a_fault_has_met_its_lease():
+    def repeated(*faults):
+        return found(call("c0.0", 20_000, 0, (9000, 9010, True)), call("c1.0", 12_011, 0, (12_000, 12_010, True)), *faults)
+
+    assert repeated(fault(1, "narrow", "host0", 9500, 11_000)) == []
+    assert repeated(fault(1, "slow_flush", "host0", 1, 19_000), fault(2, "steady_narrow", "host0", 1, 21_000)) == ["repeated"]
+    assert repeated(fault(1, "narrow", "host0", 100, 2000)) == ["repeated"]
+    assert repeated(fault(1, "narrow", "host0", 13_000, 15_000)) == ["repeated"]
+    assert repeated(fault(1, "narrow", "host2", 9500, 11_000)) == ["repeated"]
+
+
 def test_a_retry_needs_the_option_an_earlier_failure_and_the_same_hold():
     def retried(*runs):
         lines = call("c0.0", 90, 123, *runs)

@@ -45,5 +45,5 @@ def test_with_less_than_half_free_each_worker_has_one_lock_until_there_is_room_a
 
 def test_a_command_gets_all_its_items_while_there_is_room_for_them(small):
     (small.work / "flushed").touch()
-    call = each.run(small.root, range(1500), "-n500", "-c", 'echo $#; : "$@"')
-    assert call.status == 0 and len(call.out.split()) < 10
+    call = each.run(small.root, range(1000), "-n100", "-c", 'echo $#; : "$@"')
+    assert (call.status, call.out.split()) == (0, ["100"] * 10)

@@ -93,7 +93,7 @@ Instant Schedule::end_of_refill() const {
 std::optional<Schedule::Step> Schedule::next_start(Instant now) const {
   if (is_stalled_ || awaits_marks(now) || is_delayed(now)) return std::nullopt;
   if (!ready_.empty() && commands_ < limits_.parallel) {
-    const bool gets_more = !has_refilled_ && now < end_of_refill() &&
+    const bool gets_more = !has_lost_item_ && now < end_of_refill() &&
                            (request_ == Request::take || (!queue_.empty() && wanted_locks(now) > 0));
     if (ready_.size() >= hold_limit_.items_of_command() || !gets_more) return Step{Step::Kind::start};
   }
@@ -286,7 +286,7 @@ void Schedule::on_taken(const std::vector<std::optional<ItemEnd>>& ends, Instant
   for (std::size_t i = 0; i < items.size(); ++i)
     if (!ends[i]) ready_.push_back({items[i], now});
   const bool has_all = std::ranges::none_of(ends, &std::optional<ItemEnd>::has_value);
-  has_refilled_ = !has_all || items.size() < hold_limit_.in_request();
+  has_lost_item_ = !has_all;
   ahead_.on_taken(inspection_time_ + (now - asked_at_), held_with_take_, has_all,
                   !is_shared_ && !has_lost_race_);
   for (std::size_t i = 0; i < items.size(); ++i)
@@ -301,7 +301,7 @@ Items Schedule::start(const std::function<bool(ItemIndex)>& fits) {
     ready_.pop_front();
   }
   ++commands_;
-  has_refilled_ = false;
+  has_lost_item_ = false;
   is_launching_ = has_delay();
   return items;
 }

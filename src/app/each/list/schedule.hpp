@@ -225,7 +225,7 @@ class Schedule {
   bool is_shared_ = false;  // other invocations may be at work, so an inspection is soon out of date
   bool inspects_all_ = false;
   bool has_lost_race_ = false;
-  bool has_refilled_ = false;  // since the last start, a take has shown that no more items are at hand
+  bool has_lost_item_ = false;  // the last take since the last start has not got all its items
   bool is_launching_ = false;  // on_launch() is still to come; only with a delay
   bool is_flushing_ = false;
   bool is_stalled_ = false;

@@ -19,7 +19,7 @@ void RecordingAcquisition::record_no_lock(const WaitEnd& end) {
 }
 
 void RecordingAcquisition::on_lease(const Lease& lease) {
-  grant_ = {lease, std::nullopt};
+  grant_ = {lease, nullptr};
   if (lease.joined) return;
   Event start = event_of(EventKind::acquired, claim_);
   start.fence = lease.fence;
@@ -33,7 +33,7 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
   if (claim_.for_script || (claim_.job && claim_.job->name != claim_.lock.name))
     static_cast<void>(recorder_->record(start));
   else
-    grant_->start = std::move(start);
+    grant_->start = std::make_unique<Event>(std::move(start));
 }
 
 Result<Attempt> RecordingAcquisition::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {

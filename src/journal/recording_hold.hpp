@@ -15,7 +15,7 @@ class RecordingHold final : public Hold {
   // What this process has learnt while it acquired the hold.
   struct Grant {
     Lease lease;
-    std::optional<Event> start;  // the event `acquired`, unless it is logged already or the hold is joined
+    std::unique_ptr<Event> start;  // the event `acquired`, unless it is logged already or the hold is joined
   };
 
   // Without `grant`, the hold is an attached hold (LockStore::attach()).
@@ -56,8 +56,8 @@ class RecordingHold final : public Hold {
   const std::unique_ptr<Hold> inner_;
   const bool is_attached_;
   bool command_started_ = false;
-  std::optional<Lease> lease_;  // the lease of our own hold, until its end is logged
-  std::optional<Event> start_;  // the event `acquired`, not logged yet so as not to delay the command
+  std::optional<Lease> lease_;    // the lease of our own hold, until its end is logged
+  std::unique_ptr<Event> start_;  // the event `acquired`, not logged yet so as not to delay the command
   Instant confirmed_at_ = BootClock::now();
   std::string joined_id_;  // the id of the hold that we have joined
   // The wall-clock time just before the release, or 0 until then. The end is logged with this time, because

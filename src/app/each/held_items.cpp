@@ -56,7 +56,8 @@ void HeldItems::take(const Items& items) {
     put_text(row.token, token.value_or(""));
     row.state = ItemState::taken;
     held_[item].index = item;  // news may come before the take is complete
-    take_->holds.push_back({item, id, &row, claims_.claim_of(item, {token.value_or("")})});
+    take_->holds.push_back(
+        {item, id, &row, std::make_shared<const Claim>(claims_.claim_of(item, {token.value_or("")}))});
   }
   invocation_.holds.take(wanted_claims(batch_, *take_));
 }
@@ -76,7 +77,7 @@ void HeldItems::add(ItemTake& take) {
     if (item.lease) {
       if (item.deadline == Instant()) item.deadline = item.lease->deadline;
       item.lease->gap.reset();  // the invocation has warned of that
-      tell_flaws(invocation_.context, item.claim.lock.name, *item.lease);
+      tell_flaws(invocation_.context, item.claim->lock.name, *item.lease);
     }
     if (take.ends[i] == ItemEnd::untried)
       give_back(item);
@@ -125,7 +126,7 @@ void HeldItems::fail(const std::vector<HeldItem*>& items, const FailureText& tex
         item->row->file.is_regular) {
       ++open_starts_;
       invocation_.holds.end_unheld(
-          k_no_hold, claim_of_start(item->claim),
+          k_no_hold, claim_of_start(*item->claim),
           ending_of(plan_mark(EndPlan::Mark::optional), BootClock::now() + settings.ttl.value));
     }
     EndPlan plan = end == nullptr ? plain_end(text.cause) : plan_end(*end, true, settings);
@@ -217,7 +218,7 @@ void HeldItems::report_success(HeldItem& item, const HoldOutcome& outcome) {
     if (has_told_of_wait_) invocation_.tell(batch_.quoted(item.index) + " has its mark now");
     if (item.row->note.has_grown()) return report_failure({&item}, describe_mismatch(MarkMatch::grown_file));
     if (batch_.request.changed && !batch_.is_preview)
-      needless_starts_.push_back({item.claim.lock, key_of_start(batch_.key)});
+      needless_starts_.push_back({item.claim->lock, key_of_start(batch_.key)});
     return listener_.on_end(item.index, {ItemEnd::done});
   }
   const Error error =

@@ -8,6 +8,7 @@
 #include "app/each/holds/hold_table.hpp"
 #include "app/each/holds/pipelined_holds.hpp"
 #include "app/each/progress_line.hpp"
+#include "app/holds/held_locks.hpp"
 #include "app/moves/move_check.hpp"
 #include "app/moves/witness.hpp"
 #include "app/run/pending_messages.hpp"

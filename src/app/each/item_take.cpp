@@ -70,7 +70,7 @@ void refuse_items_of_others(const Batch& batch, const Context& context, ItemTake
 // The store has checked only the preview's own marks.
 Status apply_real_marks(const Batch& batch, const Context& context, ItemTake& take) {
   MarkQuery query;
-  for (const std::size_t i : starting_places(take)) query.add(i, take.holds[i].claim.lock, batch.key);
+  for (const std::size_t i : starting_places(take)) query.add(i, take.holds[i].claim->lock, batch.key);
   KLOCK_TRY(found, query.read(batch, context, {}));
   for (std::size_t k = 0; k < found.size(); ++k)
     if (found[k]) apply_mark(batch, *found[k], take, query.owners[k]);
@@ -81,7 +81,7 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
   const std::vector<std::size_t> places = starting_places(take);
   if (places.empty()) return {};
   std::vector<MarkName> names;
-  for (const std::size_t i : places) names.push_back({take.holds[i].claim.lock, batch.own_key});
+  for (const std::size_t i : places) names.push_back({take.holds[i].claim->lock, batch.own_key});
   const StoreTurn turn(batch.store_access, context);
   KLOCK_TRY(marks, context.store->marks());
   KLOCK_TRY(found, marks->read_marks(names, turn.deadline(), {}));
@@ -92,7 +92,7 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
     ItemHold& one = take.holds[places[k]];
     if (found[k]) apply_mark(batch, *found[k], take, places[k]);
     if (take.ends[places[k]]) continue;
-    if (!batch.is_preview) starts.push_back({claims.emplace_back(claim_of_start(one.claim))});
+    if (!batch.is_preview) starts.push_back({claims.emplace_back(claim_of_start(*one.claim))});
     if (!found[k]) continue;
     others.push_back(std::move(names[k]));
     one.row->note.set(found[k]->note);
@@ -103,16 +103,16 @@ Status remove_other_versions(const Batch& batch, const Context& context, ItemTak
 }
 
 void choose_fences(const Batch& batch, const Context& context, ItemTake& take) {
-  if (take.holds.front().claim.ancestors.empty()) return;
+  if (take.holds.front().claim->ancestors.empty()) return;
   const StoreTurn turn(batch.store_access, context);
   for (ItemHold& one : take.holds)
-    if (one.lease) one.lease->fence = fence_for_command(context, one.claim, {}, *one.lease);
+    if (one.lease) one.lease->fence = fence_for_command(context, *one.claim, {}, *one.lease);
 }
 
 void make_variables(const Batch& batch, const Context& context, ItemHold& one) {
   one.variables = {"KLOCK_ITEM=" + std::string(batch.texts[one.index])};
   for (const auto& [name, value] :
-       variables_with_place(batch.request, context.settings, {one.claim}, Fallback::none, one.lease->fence))
+       variables_with_place(batch.request, context.settings, {*one.claim}, Fallback::none, one.lease->fence))
     one.variables.push_back(name + "=" + value);
 }
 
@@ -146,8 +146,8 @@ Claim ItemClaims::claim_of(ItemIndex item, Token token) const {
   return claim;
 }
 
-std::vector<std::pair<HoldId, Claim>> wanted_claims(const Batch& batch, const ItemTake& take) {
-  std::vector<std::pair<HoldId, Claim>> claims;
+std::vector<std::pair<HoldId, SharedClaim>> wanted_claims(const Batch& batch, const ItemTake& take) {
+  std::vector<std::pair<HoldId, SharedClaim>> claims;
   for (const ItemHold& one : take.holds)
     if (take.status && needs_lock(batch, one.index)) claims.emplace_back(one.id, one.claim);
   return claims;

@@ -25,7 +25,7 @@ struct ItemHold {
   ItemIndex index = 0;
   HoldId id = 0;
   HoldRow* row = nullptr;
-  Claim claim = {};
+  SharedClaim claim = {};
   std::optional<Lease> lease = {};  // nullopt: the lock is not held
   std::vector<int> descriptors = {};
   std::vector<std::string> variables = {};  // for its command (NAME=VALUE); none with --max-args
@@ -43,7 +43,7 @@ struct ItemTake {
 };
 
 // For PipelinedHolds::take().
-std::vector<std::pair<HoldId, Claim>> wanted_claims(const Batch& batch, const ItemTake& take);
+std::vector<std::pair<HoldId, SharedClaim>> wanted_claims(const Batch& batch, const ItemTake& take);
 
 // Fills in `take` from the answer to that. For any thread. Blocks for a few requests, and for as long as the
 // files of marked items take. With --changed, removes the marks of other versions, which would otherwise

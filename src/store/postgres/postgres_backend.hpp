@@ -22,7 +22,7 @@
 #include "store/postgres/shared_connection.hpp"
 #include "store/postgres/sql/records.hpp"
 
-#include <deque>
+#include <list>
 
 namespace klock::postgres {
 
@@ -72,7 +72,7 @@ class PostgresBackend final : public rules::Backend {
   std::shared_ptr<SharedConnection> connection_;
   const std::string prefix_;
   bool has_written_ = false;
-  std::deque<Event> uncounted_;
+  std::list<Event> uncounted_;
   Instant next_count_ = k_never;  // while there is nothing to count
 };
 

@@ -265,10 +265,10 @@ def test_items_go_on_starting_during_a_long_flush_and_get_no_mark_before_its_end
 
 @pytest.mark.deep
 @on("redis", "postgres")
-def test_no_more_than_5000_finished_items_wait_for_a_flush(odd):
+def test_no_more_than_4000_finished_items_wait_for_a_flush(odd):
     call = each.start(odd, range(7000), "-P2", "-n500", each.ECHO)
     wait_until(lambda: len(call.out.split()) >= 1000, timeout=30, what="many items have finished")
-    assert holds_for(lambda: len(call.out.split()) <= 5000, 5)
+    assert holds_for(lambda: len(call.out.split()) <= 4000, 5)
     odd.let("flushed")
     assert (call.wait(60), sorted(map(int, call.out.split()))) == (0, list(range(7000)))
 

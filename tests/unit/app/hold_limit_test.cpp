@@ -73,9 +73,9 @@ TEST(HoldLimit, ACommandStartsWithFewerItemsBeforeSlowTakesWouldCostItTheFirst) 
   EXPECT_EQ(batch.given_back, 0U);
 }
 
-TEST(HoldLimit, FourThousandRunningItemsNeedFiveThousandLocksAtMostAndWholeCommands) {
+TEST(HoldLimit, FourThousandRunningItemsNeedNoFurtherLocksAndMakeWholeCommands) {
   const test::SimulatedBatch batch(plan_of_quick_items(50'000, 4, 1000, std::chrono::seconds(20)), 1);
-  EXPECT_EQ(batch.most_locks, 5000U);
+  EXPECT_EQ(batch.most_locks, 4000U);
   EXPECT_EQ(batch.launches.size(), 50U);
 }
 
@@ -92,10 +92,10 @@ LinkRate rate_after(std::initializer_list<std::pair<std::size_t, int>> locks_and
   return rate;
 }
 
-TEST(LinkRate, TheLatencyDoesNotCountAgainstTheLocks) {
+TEST(LinkRate, FiveHundredLocksShareOneLatency) {
   EXPECT_EQ(rate_after({}).renewable_locks(), SIZE_MAX);
-  EXPECT_EQ(rate_after({{1, 300}, {2, 300}}).renewable_locks(), SIZE_MAX);
-  EXPECT_EQ(rate_after({{1, 300}, {99, 400}}).renewable_locks(), 1000U);
+  EXPECT_EQ(rate_after({{1, 300}, {2, 300}}).renewable_locks(), 1667U);
+  EXPECT_EQ(rate_after({{1, 300}, {99, 400}}).renewable_locks(), 625U);
   EXPECT_EQ(rate_after({{100, 400}}).renewable_locks(), 250U) << "the latency is not known";
 }
 

@@ -5,7 +5,7 @@
 
 namespace klock {
 
-void PipelinedEndings::add(HoldId id, HeldLock lock, HoldEnding ending) {
+void PipelinedEndings::add(HoldId id, PipelinedLock lock, HoldEnding ending) {
   const Instant now = BootClock::now();
   for (int i = 0; i < signals_; ++i) ending.on_signal(now);
   if (hurry_) ending.hurry(*hurry_, now);

@@ -4,7 +4,6 @@
 
 #include "app/each/holds/hold_request.hpp"
 #include "app/holds/ending_steps.hpp"
-#include "app/holds/held_locks.hpp"
 
 #include <list>
 
@@ -12,6 +11,15 @@ namespace klock {
 
 // The caller chooses the ids. One id has one hold at a time.
 using HoldId = std::size_t;
+
+// An invocation has thousands of claims, so its threads share each one.
+using SharedClaim = std::shared_ptr<const Claim>;
+
+struct PipelinedLock {
+  SharedClaim claim;
+  std::unique_ptr<Hold> hold;  // nullptr for a mark alone
+  Lease lease = {};
+};
 
 // All that has become due goes to the store together, in one round.
 struct Round {
@@ -28,7 +36,7 @@ class PipelinedEndings {
   explicit PipelinedEndings(LockStore& store) : store_(store) {}
 
   // Precondition: `ending` is past its flush. It learns of the earlier calls of the next two functions.
-  void add(HoldId id, HeldLock lock, HoldEnding ending);
+  void add(HoldId id, PipelinedLock lock, HoldEnding ending);
   void on_signal();
   void hurry(Duration time);
 
@@ -48,13 +56,13 @@ class PipelinedEndings {
 
  private:
   struct Entry {
-    Entry(HoldId its_id, HeldLock its_lock, HoldEnding ending)
+    Entry(HoldId its_id, PipelinedLock its_lock, HoldEnding ending)
         : id(its_id),
           lock(std::move(its_lock)),
-          hold{lock.hold.get(), lock.claim, lock.lease, std::move(ending)} {}
+          hold{lock.hold.get(), *lock.claim, lock.lease, std::move(ending)} {}
 
     const HoldId id;
-    HeldLock lock;
+    PipelinedLock lock;
     EndingHold hold;
   };
 

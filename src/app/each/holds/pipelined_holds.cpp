@@ -32,7 +32,7 @@ Status PipelinedHolds::open(Hold& hold, const Lease& lease) {
   if (has_requests_) has_news_.reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   if (has_news_) interruption_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
   if (!interruption_) return system_failure("cannot prepare the renewal thread", errno);
-  note_lease(entries_[k_hold_of_invocation] = {{.name = {}, .lease = lease}, &hold}, lease.deadline);
+  note_lease(entries_[k_hold_of_invocation] = {{nullptr, nullptr, lease}, &hold}, lease.deadline);
   next_check_ = BootClock::now() + k_file_check_interval;
   due_ = next_due();
   capacity_ = find_capacity();
@@ -69,13 +69,13 @@ void PipelinedHolds::request(std::function<void()> change, bool is_urgent) {
   if (wakes) eventfd_write(has_requests_.get(), 1);
 }
 
-void PipelinedHolds::take(std::vector<std::pair<HoldId, Claim>> claims) {
+void PipelinedHolds::take(std::vector<std::pair<HoldId, SharedClaim>> claims) {
   request([this, claims = std::move(claims)]() mutable { take_ = {std::move(claims)}; });
 }
 
 void PipelinedHolds::attach(HoldId id, Claim claim) {
   request([this, id, claim = std::move(claim)] {
-    entries_[id] = {{{}, context_.store->attach(claim)}};
+    entries_[id] = {{std::make_shared<const Claim>(claim), context_.store->attach(claim)}};
     next_renewal_ = {};
   });
 }
@@ -127,7 +127,7 @@ void PipelinedHolds::end_unheld(HoldId id, Claim claim, HoldEnding ending, bool 
     entries_.erase(id);
     auto hold = ending.plan().hold == EndPlan::Hold::none ? nullptr : context_.store->attach(claim);
     if (hold) static_cast<void>(hold->set_command_started(has_started));
-    endings_.add(id, {{}, std::move(hold), {}, claim}, ending);
+    endings_.add(id, {std::make_shared<const Claim>(claim), std::move(hold)}, ending);
   });
 }
 
@@ -168,8 +168,7 @@ StoreCapacity PipelinedHolds::find_capacity() const {
           entries_.size() - 1 + endings_.count_holds()};
 }
 
-// A round may have checks, takes and releases. Its size is right from the first, not only after one that was
-// too slow.
+// Of checks, takes and releases in one round. RequestSize alone shrinks only after one that was slow.
 std::size_t PipelinedHolds::most_of_a_kind() const {
   return std::min(size_.get(), std::max(rate_.renewable_locks() / 3, RequestSize::k_few));
 }
@@ -348,13 +347,14 @@ void PipelinedHolds::add_take(Round& round) {
   can_mark_ = can_mark.has_value();
   if (!can_mark) take_->error = can_mark.error();
   for (std::size_t i = 0; can_mark && i < take_->claims.size(); ++i)
-    round.request.attempt(*take_->acquisitions.emplace_back(context_.store->acquire(take_->claims[i].second)),
-                          [this, &round, i](Result<Attempt> attempt) {
-                            on_attempt(round, i, std::move(attempt));
-                            // The local store releases one lock after another, and the workers need not wait
-                            // for that. With a server, the next take depends on the time of this round.
-                            if (!has_leases_ && i + 1 == take_->claims.size()) answer_take();
-                          });
+    round.request.attempt(
+        *take_->acquisitions.emplace_back(context_.store->acquire(*take_->claims[i].second)),
+        [this, &round, i](Result<Attempt> attempt) {
+          on_attempt(round, i, std::move(attempt));
+          // The local store releases one lock after another, and the workers need not wait
+          // for that. With a server, the next take depends on the time of this round.
+          if (!has_leases_ && i + 1 == take_->claims.size()) answer_take();
+        });
 }
 
 void PipelinedHolds::on_attempt(Round& round, std::size_t index, Result<Attempt> attempt) {
@@ -367,10 +367,8 @@ void PipelinedHolds::on_attempt(Round& round, std::size_t index, Result<Attempt>
   const bool may_be_taken = !attempt && has_leases_ && is_transient(attempt.error().kind);
   if (lease == nullptr && !may_be_taken) return;
   auto& [id, claim] = take_->claims[index];
-  Entry& entry = entries_[id] = {{{},
-                                  take_->acquisitions[index]->take_hold(),
-                                  lease != nullptr ? *lease : Lease{.deadline = round.begun + ttl_},
-                                  std::move(claim)}};
+  Entry& entry = entries_[id] = {{std::move(claim), take_->acquisitions[index]->take_hold(),
+                                  lease != nullptr ? *lease : Lease{.deadline = round.begun + ttl_}}};
   note_lease(entry, entry.lock.lease.deadline);
   entry.check_from = round.begun + check_interval();
   if (lease != nullptr) take_->taken.back().descriptors = entry.hold->descriptors();

@@ -54,7 +54,7 @@ class PipelinedHolds {
   Instant due();  // for the caller of work()
 
   // Tries each claim once. A Lease needs an end(), and so does each claim after an error. One take at a time.
-  void take(std::vector<std::pair<HoldId, Claim>> claims);
+  void take(std::vector<std::pair<HoldId, SharedClaim>> claims);
   // Keeps a hold that a dead process has taken.
   void attach(HoldId id, Claim claim);
   void note_start(HoldId id);  // see Hold::set_command_started()
@@ -80,10 +80,8 @@ class PipelinedHolds {
   std::vector<HoldNews> take_news();
 
  private:
-  static constexpr std::size_t k_most_of_a_kind = k_items_per_request;
-
   struct Entry {
-    HeldLock lock;
+    PipelinedLock lock;
     Hold* hold = lock.hold.get();
     Instant renew_at{};
     Instant check_from{};  // a short hold is not worth a check
@@ -92,7 +90,7 @@ class PipelinedHolds {
     bool has_ended = false, is_settled = false;
   };
   struct Take {
-    std::vector<std::pair<HoldId, Claim>> claims;
+    std::vector<std::pair<HoldId, SharedClaim>> claims;
     std::vector<std::unique_ptr<Acquisition>> acquisitions = {};
     std::vector<TakenLock> taken = {};
     std::optional<Error> error = {};
@@ -142,7 +140,7 @@ class PipelinedHolds {
   std::optional<Take> take_;
   std::vector<HoldNews> round_news_;
   RenewalTries tries_{ttl_};
-  RequestSize size_{k_most_of_a_kind, k_most_of_a_kind};
+  RequestSize size_{LinkRate::k_locks_in_request, LinkRate::k_locks_in_request};
   LinkRate rate_{ttl_};
   Backoff pauses_{Milliseconds(20), k_longest_renewal_pause};
   Instant due_{}, next_check_{}, next_renewal_ = k_never, not_before_{};

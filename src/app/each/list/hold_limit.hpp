@@ -24,14 +24,14 @@ class HoldLimit {
  public:
   // Half of Debian's /run/lock stays free for other jobs and programs.
   static constexpr std::uint64_t k_reserved_bytes = std::uint64_t{2560} << 10;
-  // A lock costs about 8 KB of memory. Commands that need more get one request's worth beyond their items.
-  static constexpr std::size_t k_usual_locks = 5000;
+  // These take 40 MB of memory. If the commands alone need more, as many again may wait for a flush.
+  static constexpr std::size_t k_usual_locks = 4000;
 
   // Precondition: `most` is at least `workers` times `max_args`.
   HoldLimit(std::size_t workers, std::size_t max_args, std::size_t most)
       : workers_(workers),
         max_args_(max_args),
-        most_(std::min(most, std::max(k_usual_locks, workers * max_args + k_items_per_request))) {}
+        most_(std::min(most, workers * max_args <= k_usual_locks ? k_usual_locks : 2 * workers * max_args)) {}
 
   void set_capacity(const StoreCapacity& capacity) { capacity_ = capacity; }
 

@@ -5,6 +5,7 @@
 #include "jobs/request_size.hpp"
 #include "lease/lease_times.hpp"
 
+#include <cmath>
 #include <cstdint>
 #include <optional>
 
@@ -15,6 +16,9 @@ namespace klock {
 // release is done long before its lease ends, and needs no renewal while it waits for its turn.
 class LinkRate {
  public:
+  // So many locks share the latency of one request. A release takes up to 20 KB of memory until its answer.
+  static constexpr std::size_t k_locks_in_request = 500;
+
   explicit LinkRate(Duration ttl) : period_(renewal_interval(ttl) / 4) {}
 
   // A request about `locks` locks has been answered after `took`.
@@ -23,22 +27,22 @@ class LinkRate {
     locks_ += static_cast<double>(locks);
     time_ += took - std::min(took, latency_.value_or(Duration()));
     if (time_ <= period_) return;
-    locks_ = locks_in_period();
+    locks_ *= Seconds(period_) / Seconds(time_);
     time_ = period_;
   }
 
   std::size_t renewable_locks() const {
-    if (time_ == Duration()) return SIZE_MAX;
-    return std::max(static_cast<std::size_t>(locks_in_period()), RequestSize::k_few);
+    const Seconds latency = latency_.value_or(Duration());
+    if (time_ + latency == Seconds()) return SIZE_MAX;
+    const Seconds of_lock = Seconds(time_) / locks_ + latency / k_locks_in_request;
+    return std::max(static_cast<std::size_t>(std::lround(period_ / of_lock)), RequestSize::k_few);
   }
 
  private:
-  double locks_in_period() const {
-    return locks_ * static_cast<double>(period_.count()) / static_cast<double>(time_.count());
-  }
+  using Seconds = std::chrono::duration<double>;
 
   const Duration period_;
-  std::optional<Duration> latency_;  // of the quickest request for few locks; fewer locks would not save it
+  std::optional<Duration> latency_;  // the time of the quickest request for few locks
   // The last requests were about so many locks, and took so long beyond the latency. Older ones fade out once
   // that time has reached the period.
   double locks_ = 0;

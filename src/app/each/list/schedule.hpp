@@ -226,7 +226,7 @@ class Schedule {
   bool inspects_all_ = false;
   bool has_lost_race_ = false;
   bool has_lost_item_ = false;  // the last take since the last start has not got all its items
-  bool is_launching_ = false;  // on_launch() is still to come; only with a delay
+  bool is_launching_ = false;   // on_launch() is still to come; only with a delay
   bool is_flushing_ = false;
   bool is_stalled_ = false;
   bool is_first_pass_ = true;

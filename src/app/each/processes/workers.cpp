@@ -178,7 +178,7 @@ Status Workers::start_guarded(Worker& worker, CommandOptions options) {
   bool has_joined = run_.locks->lease().joined;
   invocation_.table.has_succeeded.at(*worker.items.front()->worker) = false;
   for (const HeldItem* const item : worker.items) {
-    ids.push_back(item->claim.token.id());
+    ids.push_back(item->claim->token.id());
     descriptors.insert(descriptors.end(), item->descriptors.begin(), item->descriptors.end());
     has_joined |= item->lease->joined;
     item->row->worker = *item->worker;
@@ -374,7 +374,7 @@ void Workers::set_free(Worker& worker) {
 }
 
 void Workers::tell(const Worker& worker, const Warning& warning) const {
-  invocation_.messages.tell(worker.items.front()->claim.lock.name, warning.what, warning.hint);
+  invocation_.messages.tell(worker.items.front()->claim->lock.name, warning.what, warning.hint);
 }
 
 void Workers::on_trouble(const HeldItem& item) {

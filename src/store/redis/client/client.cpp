@@ -54,7 +54,7 @@ Client::Client(const Topology& topology, std::string_view key, std::string chann
                std::optional<RoleCheck> check, const IdleConnections& idle)
     : topology_(topology),
       idle_(idle),
-      route_(make_route(topology, key, idle)),
+      key_(key),
       channel_(std::move(channel)),
       probe_key_(requests_key(key)),
       role_check_(std::move(check)) {}
@@ -63,10 +63,16 @@ Client::~Client() {
   give_back_connection();
 }
 
+// A route copies the URL of each server, and the thousands of clients of a pipeline need none.
+Route& Client::route() const {
+  if (!route_) route_ = make_route(topology_, key_, idle_);
+  return *route_;
+}
+
 // Follows an answer that names another server, and returns whether to retry there at once. A redirection loop
 // becomes a temporary fault, as it means that the servers do not agree yet.
 bool Client::redirect(Fault& fault, int& redirections) {
-  if (!route_->redirect(fault)) return false;
+  if (!route().redirect(fault)) return false;
   drop();
   if (++redirections < k_most_redirections) return true;
   redirections = 0;
@@ -95,7 +101,7 @@ auto Client::with_retry(const Ask& ask, bool wait_for_split, Instant deadline, I
   sent_again_ = false;
   for (;;) {
     const Instant now = BootClock::now();
-    auto answer = ask(deadline == k_never ? deadline : now + route_->patience(deadline - now));
+    auto answer = ask(deadline == k_never ? deadline : now + route().patience(deadline - now));
     if (answer) {
       may_examine_hang_up_ = false;
       hang_up_.reset();
@@ -109,9 +115,9 @@ auto Client::with_retry(const Ask& ask, bool wait_for_split, Instant deadline, I
     refusal = error.kind == ErrorKind::not_ready ? std::optional(error) : std::nullopt;
     const bool is_silent = cause == Cause::timeout && owes_reply();
     if (BootClock::now() + (is_silent ? Duration::zero() : pauses.pause()) >= deadline) return answer;
-    if (!is_silent && route_->look_up_unreached(deadline, interrupt)) continue;
+    if (!is_silent && route().look_up_unreached(deadline, interrupt)) continue;
     if (cause != Cause::later && !(cause == Cause::split && wait_for_split)) {
-      if (route_->leads_elsewhere(answer.error(), deadline, interrupt)) {
+      if (route().leads_elsewhere(answer.error(), deadline, interrupt)) {
         drop();
         sent_again_ = true;
       } else if (is_silent) {
@@ -139,9 +145,9 @@ void Client::drop_begun() {
 
 Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt interrupt) {
   if (owes_reply()) drop();
-  if (connection_ != nullptr && route_->is_current(deadline, interrupt)) return {};
+  if (connection_ != nullptr && route().is_current(deadline, interrupt)) return {};
   drop();
-  KLOCK_TRY(connection, route_->open(deadline, interrupt));
+  KLOCK_TRY(connection, route().open(deadline, interrupt));
   connection_ = std::move(connection);
   ++connections_;
   if (role_check_) connection_->check_role(*role_check_, with_probe ? probe_key_ : std::string_view());
@@ -152,7 +158,7 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
 // which may lie in another slot; see scripts/keys.lua.
 void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
   std::vector<std::string_view> keys = call.keys;
-  if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())
+  if (!keys.empty() && !call.common_keys.empty() && route().splits_keys())
     keys.push_back(keys.front());
   else
     keys.insert(keys.end(), call.common_keys.begin(),
@@ -201,7 +207,7 @@ Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt in
 // statistics, which go into `event_buffer_`.
 Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
-  if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
+  if (call.keys.empty() || call.common_keys.empty() || !route().splits_keys()) return std::move(reply);
   if (reply.items.size() != 2) return unexpected_reply();
   if (!reply.items[0].text.empty()) {
     if (!event_buffer_)
@@ -306,7 +312,7 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
 
 Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
   if (auto answer = queued_answer(deadline, interrupt)) return *std::move(answer);
-  if (call.logs && !event_buffer_ && route_->splits_keys()) {
+  if (call.logs && !event_buffer_ && route().splits_keys()) {
     event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys, idle_);
     event_buffer_->connect_meanwhile();
   }
@@ -415,7 +421,7 @@ Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt int
   drop();
   with_text_ = !reply;
   if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
-  if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
+  if (!reply && route().redirect(reply.error())) return this->call(call, deadline, interrupt);
   if (event_buffer_) event_buffer_->write(reply ? call.time_to_log : Duration(), interrupt);
   return reply;
 }

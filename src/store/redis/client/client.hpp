@@ -98,7 +98,7 @@ class Client {
   Io<std::vector<Io<Reply>>> call_all(std::span<const ScriptCall* const> calls, Instant deadline,
                                       Interrupt interrupt);
   void finish_calls(Interrupt interrupt);
-  bool turn_to(const Fault& moved) { return route_->redirect(moved); }
+  bool turn_to(const Fault& moved) { return route().redirect(moved); }
 
   // Makes call_in_order() always send the script's text at once, for a caller that might not wait for the
   // answer.
@@ -138,14 +138,15 @@ class Client {
   std::size_t connections() const { return connections_; }  // how many it has opened or taken
   bool connected() const { return connection_ != nullptr && !connection_->owes_reply(); }
   bool subscribed() const { return connected() && connection_->subscribed(); }
+  const Topology& topology() const { return topology_; }
   bool can_listen() const { return can_listen_; }
   // Why scripts are not available; nullopt: they are, as far as we know.
   const std::optional<Error>& no_scripts() const { return no_scripts_; }
   // Whether the index, the log and the statistics need a request apart from the lock's keys. That is so on
   // every Cluster, as they may lie in another slot.
-  bool splits_keys() const { return route_->splits_keys(); }
+  bool splits_keys() const { return route().splits_keys(); }
   // Whether another server may take over, so that listening to this one is not enough.
-  bool may_change() const { return route_->may_change(); }
+  bool may_change() const { return route().may_change(); }
   // Whether the client is subscribed, or has sent SUBSCRIBE and awaits the confirmation.
   bool listening() const {
     return subscribed() || (owes_reply() && connection_->next_owed() == Asked::subscribe);
@@ -165,6 +166,7 @@ class Client {
     bool text = false;
   };
 
+  Route& route() const;
   bool owes_reply() const { return connection_ != nullptr && connection_->owes_reply(); }
   Io<Reply> exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt);
   std::optional<Io<Reply>> queued_answer(Instant deadline, Interrupt interrupt);
@@ -193,7 +195,8 @@ class Client {
 
   const Topology topology_;
   const IdleConnections idle_;
-  const std::unique_ptr<Route> route_;
+  const std::string key_;
+  mutable std::unique_ptr<Route> route_;              // see route()
   std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster; created when first needed
   const std::string channel_;
   const std::string probe_key_;  // see probe_of()

@@ -10,8 +10,8 @@ auto FallbackSession::with_fallback(const Call& call) {
   if (!plain_) {
     auto outcome = call(scripted_);
     if (!scripted_.no_scripts()) return outcome;
-    plain_ =
-        std::make_unique<TransactionSession>(topology_, prefix_, scripted_.claim(), *scripted_.no_scripts());
+    plain_ = std::make_unique<TransactionSession>(scripted_.topology(), prefix_, scripted_.claim(),
+                                                  *scripted_.no_scripts());
     static_cast<void>(plain_->set_command_started(command_started_));
   }
   return call(*plain_);

@@ -18,9 +18,7 @@ class FallbackSession final : public Hold {
  public:
   FallbackSession(const Topology& topology, const std::string& prefix, Claim claim,
                   const IdleConnections& idle = {}, std::shared_ptr<ScriptPipeline> pipeline = {})
-      : topology_(topology),
-        prefix_(prefix),
-        scripted_(topology, prefix, std::move(claim), idle, std::move(pipeline)) {}
+      : prefix_(prefix), scripted_(topology, prefix, std::move(claim), idle, std::move(pipeline)) {}
 
   // For SessionAcquisition.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -37,7 +35,6 @@ class FallbackSession final : public Hold {
   template <class Call>
   auto with_fallback(const Call& call);
 
-  const Topology topology_;
   const std::string prefix_;
   ScriptSession scripted_;
   std::unique_ptr<TransactionSession> plain_;

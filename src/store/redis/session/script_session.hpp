@@ -56,6 +56,7 @@ class ScriptSession final : public Hold, Pipelined {
               Interrupt interrupt);
 
   const Claim& claim() const { return claim_; }
+  const Topology& topology() const { return client_.topology(); }
   // Why scripts are not available, once a call has found that out. That call has changed nothing.
   const std::optional<Error>& no_scripts() const { return client_.no_scripts(); }
 

@@ -123,7 +123,7 @@ std::function<bool(ItemIndex)> SimulatedInvocation::room_for_arguments() const {
 
 void SimulatedInvocation::note_start(const HeldItem& item) {
   const ItemIndex index = item.index;
-  World::Work& work = world_.works[item.claim.lock.key];
+  World::Work& work = world_.works[item.claim->lock.key];
   EXPECT_TRUE(world_.has_long_outage() || work.owed_by.empty()) << index << " has succeeded already";
   EXPECT_TRUE(started_.insert(index).second) << index << " has a second turn";
   ++work.starts;
@@ -163,10 +163,10 @@ void SimulatedInvocation::launch(std::size_t worker) {
   EXPECT_LE(command.attempts++, limits.retries);
   EXPECT_GE(world_.now, std::exchange(next_launch_, world_.now + limits.delay)) << "a start comes early";
   for (const HeldItem* const item : command.items) {
-    const World::Lock* const lock = world_.holder_of(item->claim.lock.key);
-    EXPECT_TRUE(lock != nullptr && lock->token == item->claim.token.value)
+    const World::Lock* const lock = world_.holder_of(item->claim->lock.key);
+    EXPECT_TRUE(lock != nullptr && lock->token == item->claim->token.value)
         << item->index << " lacks its lock";
-    EXPECT_FALSE(std::exchange(world_.works[item->claim.lock.key].is_running, true))
+    EXPECT_FALSE(std::exchange(world_.works[item->claim->lock.key].is_running, true))
         << item->index << " runs twice at once";
   }
   dispatcher_.on_launch(true);
@@ -210,7 +210,7 @@ void SimulatedInvocation::end_attempt(std::size_t worker) {
   if (!commands_.contains(worker)) return;
   Command& command = commands_[worker];
   command.end.wait_status = W_EXITCODE(world_.happens(world_.scene.failing_percent) ? 1 : 0, 0);
-  for (const HeldItem* const item : command.items) world_.works[item->claim.lock.key].is_running = false;
+  for (const HeldItem* const item : command.items) world_.works[item->claim->lock.key].is_running = false;
   command.is_waiting = !earns_mark(command.end) && may_be_retried(command.end) &&
                        dispatcher_.plan_retry(command.items.front()->index, command.attempts, "exit 1");
   if (!command.is_waiting) end_command(worker);
@@ -220,8 +220,8 @@ void SimulatedInvocation::end_command(std::size_t worker) {
   const auto [items, begun, end, attempts, is_waiting] = commands_.extract(worker).mapped();
   for (HeldItem* const item : items) {
     if (!earns_mark(end)) continue;
-    world_.works[item->claim.lock.key].owed_by = item->claim.token.value;
-    unflushed_.push_back(item->claim.lock.key);
+    world_.works[item->claim->lock.key].owed_by = item->claim->token.value;
+    unflushed_.push_back(item->claim->lock.key);
     dispatcher_.held().succeed(*item, end, {});
   }
   if (!earns_mark(end)) dispatcher_.held().fail(items, {describe_end(end)}, &end);

@@ -48,9 +48,9 @@ def memory(bench: Bench, report: Report) -> None:
         for store, url in urls_of(bench, database).items():
             for place, (tool, klock) in enumerate(bench.binaries.items()):
                 peaks = [seconds_and_mib(bench, items, klock, "each", "-q", "--url", url, f"memory{place}{size}{workers}", size, workers, "true")[1]
-                         for size, workers in (("-n100", "-P1"), ("-n1000", "-P1"), ("-n1000", "-P4"))]
+                         for size, workers in (("-n100", "-P1"), ("-n1000", "-P4"))]
                 rows.append([f"{store}, {tool}", *peaks])
-    report.add("memory", f"the peak for {len(items):,} items with --max-args, in MiB", ["store", "-n100", "-n1000", "-n1000 -P4"], rows)
+    report.add("memory", f"the peak for {len(items):,} items with --max-args, in MiB", ["store", "-n100", "-n1000 -P4"], rows)
 
 
 def files(bench, report):

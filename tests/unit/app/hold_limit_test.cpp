@@ -88,7 +88,7 @@ TEST(HoldLimit, CommandsThatNeedMoreLocksStillRunAtOnce) {
 // A lease of 12 s is renewed every 4 s, and so has a second for one request about each lock.
 LinkRate rate_after(std::initializer_list<std::pair<std::size_t, int>> locks_and_ms) {
   LinkRate rate(std::chrono::seconds(12));
-  for (const auto& [locks, ms] : locks_and_ms) rate.note(locks, Milliseconds(ms));
+  for (const auto& [locks, ms] : locks_and_ms) rate.note(LinkRate::Kind::write, locks, Milliseconds(ms));
   return rate;
 }
 
@@ -99,13 +99,22 @@ TEST(LinkRate, FiveHundredLocksShareOneLatency) {
   EXPECT_EQ(rate_after({{100, 400}}).renewable_locks(), 250U) << "the latency is not known";
 }
 
+TEST(LinkRate, AServerWhoseWritesAloneAreSlowStillGetsLargeRequests) {
+  LinkRate rate = rate_after({{1, 1200}});
+  for (int i = 0; i < 30; ++i) {
+    rate.note(LinkRate::Kind::read, 1, Milliseconds(1));
+    rate.note(LinkRate::Kind::write, rate.renewable_locks(), Milliseconds(1200));
+  }
+  EXPECT_GT(rate.renewable_locks(), 400U);
+}
+
 TEST(LinkRate, ItFollowsALinkThatBecomesNarrowAndRecoversFromAStall) {
   LinkRate rate = rate_after({{1, 0}, {10'000, 1000}});
-  for (int i = 0; i < 5; ++i) rate.note(500, Milliseconds(2000));
+  for (int i = 0; i < 5; ++i) rate.note(LinkRate::Kind::write, 500, Milliseconds(2000));
   EXPECT_LT(rate.renewable_locks(), 300U);
-  rate.note(20, std::chrono::hours(1));
+  rate.note(LinkRate::Kind::write, 20, std::chrono::hours(1));
   EXPECT_EQ(rate.renewable_locks(), RequestSize::k_few);
-  for (int i = 0; i < 30; ++i) rate.note(rate.renewable_locks() / 3, Milliseconds(1));
+  for (int i = 0; i < 30; ++i) rate.note(LinkRate::Kind::write, rate.renewable_locks() / 3, Milliseconds(1));
   EXPECT_GT(rate.renewable_locks(), HoldLimit::k_usual_locks);
 }
 

@@ -16,6 +16,7 @@ class HoldRequest {
   using Then = std::function<void(Result<Answer>)>;
 
   void check(Hold& hold, Hold::Extend extend, Then<Renewal> then) {
+    if (extend == Hold::Extend::no) ++reads_;
     parts_.push_back({[&hold, extend](Instant, Interrupt) {
                         if (Pipelined* const pipelined = hold.pipelined()) pipelined->queue_check(extend);
                       },
@@ -43,6 +44,8 @@ class HoldRequest {
   }
 
   std::size_t size() const { return parts_.size(); }
+  bool only_reads() const { return reads_ == parts_.size(); }
+
   // Gives each part its answer, in the order in which they were added. Blocks until `deadline` at most.
   void perform(Instant deadline, Interrupt interrupt) && {
     for (const Part& part : parts_) part.queue(deadline, interrupt);
@@ -54,6 +57,7 @@ class HoldRequest {
     std::function<void(Instant, Interrupt)> queue, answer;
   };
   std::vector<Part> parts_;
+  std::size_t reads_ = 0;
 };
 
 }  // namespace klock

@@ -164,13 +164,8 @@ void PipelinedHolds::publish_news() {
 }
 
 StoreCapacity PipelinedHolds::find_capacity() const {
-  return {most_of_a_kind(), rate_.renewable_locks(), context_.store->diagnostics().free_space(),
+  return {size_.get(), rate_.renewable_locks(), context_.store->diagnostics().free_space(),
           entries_.size() - 1 + endings_.count_holds()};
-}
-
-// Of checks, takes and releases in one round. RequestSize alone shrinks only after one that was slow.
-std::size_t PipelinedHolds::most_of_a_kind() const {
-  return std::min(size_.get(), std::max(rate_.renewable_locks() / 3, RequestSize::k_few));
 }
 
 Instant PipelinedHolds::due() {
@@ -226,9 +221,10 @@ Instant PipelinedHolds::end_of_request(Instant now) {
 
 void PipelinedHolds::perform_request(Round& round) {
   const std::size_t locks = round.request.size();
+  const auto kind = round.request.only_reads() ? LinkRate::Kind::read : LinkRate::Kind::write;
   const Instant begun = BootClock::now();
   std::exchange(round.request, {}).perform(round.deadline, round.interrupt);
-  if (has_leases_ && locks > 0 && !round.has_failed) rate_.note(locks, BootClock::now() - begun);
+  if (has_leases_ && locks > 0 && !round.has_failed) rate_.note(kind, locks, BootClock::now() - begun);
 }
 
 void PipelinedHolds::perform_round(Instant now) {
@@ -236,7 +232,7 @@ void PipelinedHolds::perform_round(Instant now) {
   const bool checks_all = has_failed_ || now >= std::min(next_check_, next_renewal_);
   bool has_more_checks = false;
   Checks checks = checks_all ? choose_checks(now, has_more_checks) : Checks();
-  const std::size_t most = most_of_a_kind();
+  const std::size_t most = size_.get();
   const std::size_t count =
       std::max({checks.size(), take_ ? take_->claims.size() : 0, std::min(endings_.size(), most)});
   // A large request may run out of time, which must not cost the invocation its lease. If the renewal fails,
@@ -278,7 +274,7 @@ void PipelinedHolds::perform_round(Instant now) {
 // The more holds there are, the less often each is checked, so that the checks leave time for the work.
 Duration PipelinedHolds::check_interval() const {
   return (has_leases_ ? k_check_interval : k_file_check_interval) *
-         static_cast<int>(1 + entries_.size() / std::max(most_of_a_kind(), 4 * RequestSize::k_few));
+         static_cast<int>(1 + entries_.size() / std::max(size_.get(), 4 * RequestSize::k_few));
 }
 
 // Renewals that are due soon come early, so that they share a round. If a round cannot take all that is due,
@@ -297,8 +293,8 @@ PipelinedHolds::Checks PipelinedHolds::choose_checks(Instant now, bool& has_more
       due.emplace_back(is_item, !renews, renews ? entry.renew_at : entry.check_from, id);
   }
   std::ranges::sort(due);
-  has_more = due.size() > most_of_a_kind();
-  due.resize(std::min(due.size(), most_of_a_kind()));
+  has_more = due.size() > size_.get();
+  due.resize(std::min(due.size(), size_.get()));
   Checks checks;
   for (const auto& [is_item, only_confirms, since, id] : due)
     checks.emplace_back(id, only_confirms && has_leases_ ? Hold::Extend::no : Hold::Extend::yes);

@@ -104,7 +104,6 @@ class PipelinedHolds {
   void note_lease(Entry& entry, Instant deadline);
   void lose(HoldId id, Lost loss);
   StoreCapacity find_capacity() const;
-  std::size_t most_of_a_kind() const;
   void perform_request(Round& round);
   void perform_round(Instant now);
   Duration check_interval() const;

@@ -21,18 +21,22 @@ class LinkRate {
 
   explicit LinkRate(Duration ttl) : period_(renewal_interval(ttl) / 4) {}
 
+  // On PostgreSQL, a write needs a further round trip and a commit, however few locks it is about.
+  enum class Kind { read, write };
+
   // A request about `locks` locks has been answered after `took`.
-  void note(std::size_t locks, Duration took) {
-    if (locks <= RequestSize::k_few) latency_ = std::min(took, latency_.value_or(took));
+  void note(Kind kind, std::size_t locks, Duration took) {
+    std::optional<Duration>& quickest = kind == Kind::read ? quickest_read_ : quickest_write_;
+    if (locks <= RequestSize::k_few) quickest = std::min(took, quickest.value_or(took));
     locks_ += static_cast<double>(locks);
-    time_ += took - std::min(took, latency_.value_or(Duration()));
+    time_ += took - std::min(took, quickest.value_or(latency_of_write()));
     if (time_ <= period_) return;
     locks_ *= Seconds(period_) / Seconds(time_);
     time_ = period_;
   }
 
   std::size_t renewable_locks() const {
-    const Seconds latency = latency_.value_or(Duration());
+    const Seconds latency = latency_of_write();
     if (time_ + latency == Seconds()) return SIZE_MAX;
     const Seconds of_lock = Seconds(time_) / locks_ + latency / k_locks_in_request;
     return std::max(static_cast<std::size_t>(std::lround(period_ / of_lock)), RequestSize::k_few);
@@ -41,8 +45,10 @@ class LinkRate {
  private:
   using Seconds = std::chrono::duration<double>;
 
+  Duration latency_of_write() const { return quickest_write_.value_or(quickest_read_.value_or(Duration())); }
+
   const Duration period_;
-  std::optional<Duration> latency_;  // the time of the quickest request for few locks
+  std::optional<Duration> quickest_read_, quickest_write_;  // about few locks; these are the latencies
   // The last requests were about so many locks, and took so long beyond the latency. Older ones fade out once
   // that time has reached the period.
   double locks_ = 0;

@@ -54,6 +54,14 @@ bool prepare_disks(Run& run, Batch& batch) {
   return false;
 }
 
+// A batch that was killed together with its guards has left a file for each lock, and would keep all others
+// short of room. Listing the locks removes such files.
+void free_room_for_locks(const Context& context) {
+  const auto space = context.store->diagnostics().free_space();
+  if (space && space->bytes < HoldLimit::k_reserved_bytes * 3 / 2)
+    static_cast<void>(context.store->list({}, context.deadline(), {}));
+}
+
 // An invocation that has joined its caller's hold is seen as that hold.
 BatchReport report_of_invocation(const Run& run) {
   const Claim& claim = run.plan.claims.front();
@@ -140,6 +148,7 @@ Status invocation_steps(Run& run, Batch& batch) {
   run.plan.move_check = std::make_unique<MoveCheck>(run.context(), planned_work(batch, run.context()));
   KLOCK_TRY(marks, run.context().store->marks());
   KLOCK_TRY(of_this_host, marks->exclude_other_hosts({batch.names.batch(), batch.key}));
+  free_room_for_locks(run.context());
   KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
   plan_invocation_guard(run, batch, *guards);
   KLOCK_TRY(acquired, acquire_locks(run, {.descriptor = of_this_host.get()}));

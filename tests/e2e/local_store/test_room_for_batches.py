@@ -4,7 +4,7 @@ import os
 
 import pytest
 from support import each
-from support.proc import holds_for, wait_until
+from support.proc import holds_for, wait_until, wipe_out
 
 MIB = 1 << 20
 
@@ -41,6 +41,15 @@ def test_with_less_than_half_free_each_worker_has_one_lock_until_there_is_room_a
     each.await_output(call, list(map(str, range(50))))
     (small.work / "flushed").touch()
     assert (call.wait(30), call.err) == (0, "")
+
+
+def test_the_files_of_a_batch_that_was_killed_whole_leave_another_batch_its_room(small):
+    dead = each.start(small.root, range(1000), "-n1000", "-c", 'echo up; : "$@"; exec sleep 1000', name="dead")
+    wipe_out(each.await_output(dead, ["up"]))
+    wait_until(lambda: not small.root.leftovers(), what="all its processes are dead")
+    (small.work / "flushed").touch()
+    assert free_bytes(small) < 3.75 * MIB
+    assert each.run(small.root, range(100), "-n100", "true").status == 0 and free_bytes(small) > 4.5 * MIB
 
 
 def test_a_command_gets_all_its_items_while_there_is_room_for_them(small):

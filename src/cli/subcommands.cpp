@@ -506,8 +506,7 @@ constexpr Syntax k_subcommands[] = {
     {.command = "restore",
      .usage = "[OPTIONS] [FILE]",
      .summary = "add what the store lacks from a dump",
-     .examples = "  klock dump --url local: | klock restore    move this host's work to a server\n"
-                 "  klock restore backup.jsonl                 bring back lost marks\n",
+     .examples = "  klock dump --url local: | klock restore    move this host's work to a server\n",
      .notes = k_restore_notes,
      .operands = {a_file()},
      .perform = perform<restore_request, restore>},

@@ -70,7 +70,8 @@ def further_costs(bench: Bench, report: Report, urls: dict[str, str]) -> None:
         return figures["total_net_input_bytes"] + figures["total_net_output_bytes"]
 
     count, flush_us = (60, 1_000_000) if bench.quick else (600, 10_000_000)
-    slow = ["strace", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=syncfs", "-P", ".", "-e", f"inject=syncfs:delay_enter={flush_us}"]
+    slow = ["strace", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=syncfs", "-P", str(bench.directory),
+            "-e", f"inject=syncfs:delay_enter={flush_us}"]
     unflushed, flushed = (seconds(bench, count, *slow, bench.klock, "each", "-q", "--url", urls["local"], *options, next(NAMES),
                                   "sh", "-c", "sleep 0.1") for options in (["--no-sync"], []))
     rows = []

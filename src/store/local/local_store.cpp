@@ -52,17 +52,15 @@ constexpr Capabilities k_capabilities{.leases = false,
 
 class LocalStore final : public LockStore, MarkStore, History, Diagnostics, NewestStore, JobStore {
  public:
-  LocalStore(const std::string& directory, const StateDirectory& state, std::string prefix,
+  LocalStore(const std::string& directory, const StateDirectory& state, const std::string& prefix,
              const std::string& cross_user)
       : LockStore(k_capabilities),
         directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
-        marks_(state),
-        events_(state),
+        files_(std::make_shared<const LocalFiles>(LocalFiles{Marks(state), EventFile(state), prefix})),
         item_events_(state, "events.log.items"),
         statistics_(state),
         jobs_(state, prefix),
-        reports_(state),
-        prefix_(std::move(prefix)) {
+        reports_(state) {
     if (!state.is_chosen) host_.emplace(*this, state, prefix_);
   }
 
@@ -220,7 +218,7 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
     return written;
   }
   std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
-    return std::make_shared<const LocalClaim>(directory_, marks_, events_, prefix_, std::move(claim));
+    return std::make_shared<const LocalClaim>(directory_, files_, std::move(claim));
   }
   Result<LockState> read_state(const LockName& lock, QueueDetail detail) const {
     KLOCK_TRY(state, read_holds(lock, detail));
@@ -232,14 +230,15 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
   std::vector<Event> log_expired(const std::set<std::string>& known);
 
   const std::shared_ptr<const LockDirectory> directory_;
-  const Marks marks_;
-  const EventFile events_;
+  const std::shared_ptr<const LocalFiles> files_;
+  const Marks& marks_ = files_->marks;
+  const EventFile& events_ = files_->events;
   const EventFile
       item_events_;  // has those with Event::Scope::statistics, only to find the holds that expire
   const StatisticsFile statistics_;
   const JobFile jobs_;
   ReportFiles reports_;
-  const std::string prefix_;
+  const std::string& prefix_ = files_->prefix;
   std::optional<HostDirectories> host_;  // only in the default store
   std::function<void(const std::string&, const Error&)> tell_lost_result_;
 };

@@ -43,12 +43,14 @@ class HoldLimit {
   // What the running commands leave is shared by the ready items, those of a flush, and those of the next.
   std::size_t locks_ahead() const { return (locks() - workers_ * items_of_command()) / 3; }
 
-  // Other invocations see the same free space, so one request uses only a small part of it.
+  // Other invocations see the same free space, so one request uses only a small part of it. Without a
+  // latency, a large request would only cost memory.
   std::size_t in_request() const {
     constexpr std::uint64_t k_parts_of_space = 32;
-    const std::size_t most = std::min(capacity_.in_request, k_items_per_request);
-    if (!capacity_.space) return most;
-    return std::clamp<std::size_t>(locks_in(capacity_.space->bytes / k_parts_of_space), 1, most);
+    constexpr std::size_t k_most_in_local_request = 128;
+    if (!capacity_.space) return capacity_.in_request;
+    return std::clamp<std::size_t>(locks_in(capacity_.space->bytes / k_parts_of_space), 1,
+                                   k_most_in_local_request);
   }
 
  private:

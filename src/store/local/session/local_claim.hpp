@@ -16,20 +16,24 @@
 
 namespace klock {
 
+// The parts of a store that its claims share. They may outlive the store.
+struct LocalFiles {
+  Marks marks;
+  EventFile events;
+  std::string prefix;
+};
+
 // A LocalClaim never changes, and none of its functions blocks.
 struct LocalClaim {
-  LocalClaim(std::shared_ptr<const LockDirectory> in, Marks its_marks, EventFile its_events,
-             std::string key_prefix, Claim wanted)
-      : directory(std::move(in)),
-        marks(std::move(its_marks)),
-        events(std::move(its_events)),
-        prefix(std::move(key_prefix)),
-        claim(std::move(wanted)) {}
+  LocalClaim(std::shared_ptr<const LockDirectory> in, std::shared_ptr<const LocalFiles> its_files,
+             Claim wanted)
+      : directory(std::move(in)), files(std::move(its_files)), claim(std::move(wanted)) {}
 
   const std::shared_ptr<const LockDirectory> directory;
-  const Marks marks;
-  const EventFile events;
-  const std::string prefix;
+  const std::shared_ptr<const LocalFiles> files;
+  const Marks& marks = files->marks;
+  const EventFile& events = files->events;
+  const std::string& prefix = files->prefix;
   const Claim claim;
   const std::string path = directory->file_path(claim.lock.key);  // the path of the lock file
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Tells from the state of a lock what an attempt would do. The stores apply the same rules when they grant a
-// lock, and tests/e2e/all_stores/test_dry_run.py compares the two.
+// lock, and tests/e2e/all_stores/gate/test_dry_run.py compares the two.
 #pragma once
 
 #include "app/context.hpp"

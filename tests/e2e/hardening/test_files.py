@@ -101,7 +101,7 @@ IN_THE_WAY = {
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
     "accounts.cpp": [(f"{ACCOUNTS}/notes", "klock run n true; klock jobs")],
     "emptied_output.cpp": [],  # it only asks how the standard output was opened
-    "dump_input.cpp": [],  # its file has no name: see all_stores/test_dump.py
+    "dump_input.cpp": [],  # its file has no name: see all_stores/moves/test_dump.py
     "hold_label.cpp": [],  # its files are in memory
     "caller_stderr.cpp": [],  # it creates no file: see scripts/test_keeper_messages.py
 }

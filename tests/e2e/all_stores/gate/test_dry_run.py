@@ -52,7 +52,7 @@ def test_the_text(make_klock, redis):
 
 def test_the_json_has_the_fields_of_the_manual(on_redis, redis):
     report = dry(on_redis, "--ttl 2m --slots 2 --key k n", env={"PATH": "/bin"})
-    page = (pathlib.Path(__file__).parents[3] / "man/klock-json.5.md").read_text().split("### Dry runs")[1].split("###")[0]
+    page = (pathlib.Path(__file__).parents[4] / "man/klock-json.5.md").read_text().split("### Dry runs")[1].split("###")[0]
     assert list(report) == [name for row in page.splitlines() if row.startswith("| `") for name in row.split("|")[1].split("`")[1::2]]
     del report["unread_files"]
     assert report == {"store": redis.url, "source": "KLOCK_URL", "host_only": False, "locks": [{"name": "n", "key": "k", "state": "free"}],

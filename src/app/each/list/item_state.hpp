@@ -30,22 +30,28 @@ enum class ItemState : unsigned char {
   done
 };
 
-// Why an item goes to `done`, `failed`, `returning` or back to `left`. `skipped`: another invocation has done
-// it. `untried`: it is returning. `refused`: another state directory has its mark. The last three are about
-// the file of --changed: it is `changed` or `missing` before the command, or `rewritten` during a command
-// that has succeeded.
+// How an item's turn has ended.
 enum class ItemEnd : char {
-  done,
-  failed,
-  skipped,
-  busy,
-  paused,
-  untried,
-  refused,
-  changed,
-  missing,
-  rewritten
+  done,      // Its command has succeeded, and its mark is stored.
+  failed,    // It could not be started, its command has failed, or it has got no mark that counts.
+  skipped,   // The take has found its mark: another invocation has done it.
+  busy,      // Another invocation has its lock. It waits for the next pass.
+  paused,    // Its lock is paused. It is left, as nobody waits for a pause.
+  untried,   // It has not started, and is `returning`.
+  refused,   // Another state directory has its mark. It is left.
+  changed,   // With --changed: its file has changed before the command. It is left.
+  missing,   // With --changed: its file has disappeared before the command. It is left.
+  rewritten  // With --changed: its file has changed during a command that has succeeded. It is left.
 };
+
+constexpr bool is_lost_race(ItemEnd end) {
+  return end == ItemEnd::skipped || end == ItemEnd::busy;
+}
+
+// Whether the invocation has asked for the item's lock without getting to work on it.
+constexpr bool was_taken_in_vain(ItemEnd end) {
+  return is_lost_race(end) || end == ItemEnd::paused || end == ItemEnd::untried;
+}
 
 // What the store says of an item, whoever has worked on it.
 enum class StoredState { pending, running, paused, done };

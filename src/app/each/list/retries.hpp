@@ -11,6 +11,9 @@
 
 namespace klock {
 
+// How long an inspection is good for, while the invocation only waits for a retry or for its delay.
+inline constexpr Duration k_idle_inspection_life = std::chrono::milliseconds(500);
+
 // A pause has to take effect within a second. So a command starts again only if an inspection has covered its
 // item since the failure, and not long ago.
 class Retries {

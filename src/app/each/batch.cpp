@@ -26,6 +26,11 @@ bool Batch::are_all_files_missing() const {
   return !files_.empty() && std::ranges::all_of(files_, &FileState::is_missing);
 }
 
+WantedWork::By Batch::compares() const {
+  if (request.changed) return WantedWork::By::version;
+  return request.once_key ? WantedWork::By::name : WantedWork::By::content;
+}
+
 MarkMatch Batch::match(ItemIndex item, const MarkNote& note, Look look) const {
   using enum WantedWork::By;
   if (request.changed) return match_mark(note, {version, {*file_of(item)}});

@@ -25,17 +25,14 @@ struct Batch {
   const FileState* file_of(ItemIndex item) const;
   bool are_all_files_missing() const;  // with --changed, and a list that is not empty
 
-  bool compares_content() const { return !request.changed && !request.once_key; }
+  WantedWork::By compares() const;  // what has to be the same for a mark to count
+  bool compares_content() const { return compares() == WantedWork::By::content; }
   // What the item's mark, which has `note`, means. May call `look` for its file, and then read the file.
   // Never returns `needs_digest`.
   using Look = FileDetails (*)(std::string_view);
   MarkMatch match(ItemIndex item, const MarkNote& note, Look look) const;
   bool is_done_by(ItemIndex item, const MarkNote& note, Look look) const {
     return match(item, note, look) == MarkMatch::done;
-  }
-  // Whether a command that has succeeded earns the mark, by its file. It may move or delete that file.
-  bool may_mark(const FileState& before, const FileState& after) const {
-    return !request.changed || after == before || after.is_missing();
   }
 
   // Whether the item's text may be given to the command. Errors: bad_input.

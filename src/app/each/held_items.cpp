@@ -144,14 +144,24 @@ void HeldItems::report_failure(const std::vector<HeldItem*>& items, const Failur
 }
 
 void HeldItems::succeed(HeldItem& item, const CommandOutcome& end, const MarkNote& note) {
+  EndPlan plan = plan_end(end, true, invocation_.context.settings);
+  plan.end.is_quiet = plan.end.succeeded = true;
+  end_with_mark(item, std::move(plan), note);
+}
+
+void HeldItems::fail_with_mark(HeldItem& item, const CommandOutcome& end, const MarkNote& note) {
+  EndPlan plan = plan_end(end, true, invocation_.context.settings);
+  plan.end.succeeded = false;
+  plan.end.reason = "the file has grown during the command";
+  end_with_mark(item, std::move(plan), note);
+}
+
+void HeldItems::end_with_mark(HeldItem& item, EndPlan plan, const MarkNote& note) {
   item.worker.reset();
   item.row->note.set(note);
   item.row->state = ItemState::succeeded;
   listener_.on_success(item.index);
-  EndPlan plan = plan_end(end, true, invocation_.context.settings);
   plan.end.note = note;
-  plan.end.is_quiet = plan.end.succeeded = !note.has_grown;
-  if (note.has_grown) plan.end.reason = "the file has grown during the command";
   HoldEnding ending = ending_of(std::move(plan), item.deadline);
   if (ending.stage() != HoldEnding::Step::flush) return hand_over(item, std::move(ending));
   unflushed_.emplace_back(item.index, std::move(ending));

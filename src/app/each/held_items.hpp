@@ -40,10 +40,11 @@ class HeldItems {
   void take(const Items& items);
   HeldItem& operator[](ItemIndex item) { return held_.at(item); }
 
-  // Each other item needs one of these four. All but give_back() lead to Listener::on_end(). With
-  // MarkNote::has_grown, succeed() sets the mark, and the item then fails.
+  // Each other item needs one of these five. All but give_back() lead to Listener::on_end().
   void give_back(HeldItem& item);
   void succeed(HeldItem& item, const CommandOutcome& end, const MarkNote& note);
+  // For ItemSuccess::Earns::failing_mark. The failure is reported once the mark is stored.
+  void fail_with_mark(HeldItem& item, const CommandOutcome& end, const MarkNote& note);
   void leave(HeldItem& item, ItemEnd end);  // because of its file
   // Prints one line for all `items`. `end` is that of their command, if it has started.
   void fail(const std::vector<HeldItem*>& items, const FailureText& text, const CommandOutcome* end = nullptr,
@@ -64,6 +65,7 @@ class HeldItems {
   void add(ItemTake& take);
   HoldEnding ending_of(EndPlan plan, Instant lease_end) const;
   void release(HeldItem& item, EndPlan plan);
+  void end_with_mark(HeldItem& item, EndPlan plan, const MarkNote& note);
   void hand_over(HeldItem& item, HoldEnding ending);
   void report_failure(const std::vector<HeldItem*>& items, const FailureText& text,
                       const std::string& output = {});

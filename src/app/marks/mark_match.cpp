@@ -60,6 +60,16 @@ Status check_mark_of_run(const Mark& mark, const WantedWork& wanted) {
           "; if only one of them is to run, give them the same --job");
 }
 
+// A command may move or delete its file.
+ItemSuccess judge_success(std::string_view path, const FileDetails& before, WantedWork::By by) {
+  using enum ItemSuccess::Earns;
+  if (!before.is_regular) return {done};
+  const FileDetails after = file_after_command(path, before, by == WantedWork::By::content);
+  const bool is_rewritten = FileState(after) != before && !after.is_missing();
+  if (by == WantedWork::By::version && is_rewritten) return {nothing, {}, after};
+  return {after.has_grown ? failing_mark : done, note_of_file(before, after), after};
+}
+
 MarkNote note_of_file(const FileDetails& before, const FileDetails& after) {
   if (!before.is_regular) return {};
   const FileDetails& done = after.has_grown ? before : after;

@@ -84,11 +84,9 @@ class InvocationGuard {
     for (const std::size_t i : rows_in_use()) {
       HoldRow& row = table_[i];
       if (row.state != ItemState::running || !table_.has_succeeded.at(row.worker)) continue;
-      const FileDetails after = row.file.is_regular ? file_after_command(batch_.texts.at(row.item), row.file,
-                                                                         batch_.compares_content())
-                                                    : row.file;
-      if (!batch_.may_mark(row.file, after)) continue;
-      row.note.set(note_of_file(row.file, after));
+      const ItemSuccess success = judge_success(batch_.texts.at(row.item), row.file, batch_.compares());
+      if (success.earns == ItemSuccess::Earns::nothing) continue;
+      row.note.set(success.note);
       row.state = ItemState::succeeded;
       rows.push_back(i);
     }

@@ -272,25 +272,37 @@ void Workers::on_command_end(Worker& worker) {
   // A command that ends gracefully after a signal may have done only a part of its item.
   if ((end.passed_on != 0 || end.asked_to_end != 0) && end.stopped == StopCause::none)
     end.stopped = StopCause::forced;
+  examine_end(worker, (deadline - now) / 2);
+}
+
+// The task gets copies, as a file system that hangs may keep it beyond the invocation's end.
+void Workers::examine_end(Worker& worker, Duration time_for_survivors) {
+  const CommandOutcome& end = worker.end;
   const bool has_succeeded = earns_mark(end);
+  bool may_block = end.leftover != Leftover::none || batch_.request.output_dir;
   Findings findings{.output = std::move(worker.output)};
-  std::vector<std::pair<std::size_t, std::string>> loaded;
-  for (const HeldItem* const item : worker.items) {
-    if (has_succeeded && item->row->file.is_regular)
-      loaded.emplace_back(findings.files.size(), batch_.texts[item->index]);
-    findings.files.push_back(item->row->file);
+  std::vector<std::string> paths;
+  for (std::size_t i = 0; has_succeeded && i < worker.items.size(); ++i) {
+    const HeldItem& item = *worker.items[i];
+    findings.files.push_back(item.row->file);
+    paths.emplace_back(batch_.texts[item.index]);
+    may_block |= item.row->file.is_regular;
   }
-  if (loaded.empty() && end.leftover == Leftover::none && !batch_.request.output_dir)
-    return on_ended(worker, findings);
-  const auto task = [loaded, end, &plan = run_.plan, since = worker.begun, longest = (deadline - now) / 2,
-                     reads = batch_.compares_content(),
-                     keeps_lines = !has_succeeded && records_output(settings_)](Findings& found) {
-    if (end.leftover != Leftover::none) found.survivors = await_survivors(plan, end, since, longest);
+  auto task = [paths = std::move(paths), end, &plan = run_.plan, since = worker.begun, time_for_survivors,
+               by = batch_.compares(),
+               keeps_lines = !has_succeeded && records_output(settings_)](Findings& found) {
+    if (end.leftover != Leftover::none)
+      found.survivors = await_survivors(plan, end, since, time_for_survivors);
     found.output->end();
     if (keeps_lines) found.last_lines = found.output->last_lines(k_output_lines, k_longest_output_line);
-    for (const auto& [i, path] : loaded) found.files[i] = file_after_command(path, found.files[i], reads);
+    for (std::size_t i = 0; i < paths.size(); ++i)
+      found.successes.push_back(judge_success(paths[i], found.files[i], by));
   };
-  in_background(worker, Worker::Stage::ending, std::move(findings), task, &Workers::on_ended);
+  if (may_block)
+    return in_background(worker, Worker::Stage::ending, std::move(findings), std::move(task),
+                         &Workers::on_ended);
+  task(findings);
+  on_ended(worker, findings);
 }
 
 void Workers::on_ended(Worker& worker, Findings& found) {
@@ -305,10 +317,17 @@ void Workers::on_ended(Worker& worker, Findings& found) {
   if (!earns_mark(worker.end)) return on_failure(worker, found.last_lines);
   for (std::size_t i = 0; i < worker.items.size(); ++i) {
     HeldItem& item = *worker.items[i];
-    if (batch_.may_mark(item.row->file, found.files[i]))
-      held_.succeed(item, worker.end, note_of_file(item.row->file, found.files[i]));
-    else
-      end_for_file(item, found.files[i], ItemEnd::rewritten);
+    const ItemSuccess& success = found.successes[i];
+    switch (success.earns) {
+      case ItemSuccess::Earns::done:
+        held_.succeed(item, worker.end, success.note);
+        break;
+      case ItemSuccess::Earns::failing_mark:
+        held_.fail_with_mark(item, worker.end, success.note);
+        break;
+      case ItemSuccess::Earns::nothing:
+        end_for_file(item, success.after, ItemEnd::rewritten);
+    }
   }
   set_free(worker);
 }

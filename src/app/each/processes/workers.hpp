@@ -36,7 +36,8 @@ class Workers final : public CommandRunner {
  private:
   // What another thread finds out for a worker.
   struct Findings {
-    std::vector<FileDetails> files = {};
+    std::vector<FileDetails> files = {};  // before the command
+    std::vector<ItemSuccess> successes = {};
     Result<OutputFile> output = {};
     std::optional<Warning> survivors = {};
     std::string last_lines = {};
@@ -72,6 +73,7 @@ class Workers final : public CommandRunner {
   void on_guard_event(Worker& worker);
   void end_launch(Worker& worker, bool has_started);
   void on_command_end(Worker& worker);
+  void examine_end(Worker& worker, Duration time_for_survivors);
   void on_ended(Worker& worker, Findings& found);
   void on_failure(Worker& worker, const std::string& last_lines);
   void end_for_file(HeldItem& item, const FileState& file, ItemEnd if_regular);

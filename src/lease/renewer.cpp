@@ -28,6 +28,21 @@ std::string seconds_text(Duration value) {
 
 }  // namespace
 
+// The interval is counted from when the lease was asked for, not from now: the answer may have been slow, and
+// the lease may have been renewed before it was handed to the caller.
+Instant first_renewal(const Lease& lease, Duration ttl) {
+  if (lease.deadline == k_never) return k_never;
+  return next_renewal(lease, ttl, lease.joined ? lease.acquired_at : lease_start(lease.deadline, ttl));
+}
+
+// An ancestor renews a joined hold with its own ttl, so for such a hold the interval follows from the time
+// that is left.
+Instant next_renewal(const Lease& lease, Duration ttl, Instant asked_at) {
+  if (lease.deadline == k_never) return k_never;
+  if (!lease.joined) return asked_at + renewal_interval(ttl);
+  return asked_at + std::max(renewal_interval(lease.deadline - asked_at), k_shortest_pause);
+}
+
 void RenewalTries::note_wake_up(Instant now, Instant due) {
   const bool late = due != k_never && now - due > k_noticeable && !in_trouble_;
   overslept_ = late ? now - due : Duration::zero();
@@ -143,21 +158,6 @@ bool Renewer::wait_until_due(Instant due) {
   return sleep_until(soon, interrupt);
 }
 
-// The interval is counted from when the lease was asked for, not from now: the answer may have been slow, and
-// the lease may have been renewed before it was handed to this object.
-Instant Renewer::first_due() const {
-  if (lease_.deadline == k_never) return k_never;
-  return due_from(lease_.joined ? lease_.acquired_at : lease_start(lease_.deadline, ttl_));
-}
-
-// When the renewal after the one at `confirmed` is due. An ancestor renews a joined hold with its own ttl, so
-// for such a hold the interval follows from the time that is left.
-Instant Renewer::due_from(Instant confirmed) const {
-  if (lease_.deadline == k_never) return k_never;
-  if (!lease_.joined) return confirmed + renewal_interval(ttl_);
-  return confirmed + std::max(renewal_interval(lease_.deadline - confirmed), k_shortest_pause);
-}
-
 void Renewer::run() {
   Instant due = first_due();
   Backoff pauses(k_shortest_pause, k_longest_renewal_pause);
@@ -175,7 +175,7 @@ void Renewer::run() {
     if (tries_.in_trouble()) {
       due = std::min(BootClock::now() + pauses.next(), lease_.deadline);
     } else {
-      due = due_from(now);
+      due = next_renewal(lease_, ttl_, now);
       pauses.restart();
     }
   }

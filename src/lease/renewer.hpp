@@ -38,6 +38,11 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 // The pause before we try again to start a thread.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 
+// When `lease` is to be renewed for the first time, and after a renewal that has begun at `asked_at`. k_never
+// if it has no end.
+Instant first_renewal(const Lease& lease, Duration ttl);
+Instant next_renewal(const Lease& lease, Duration ttl, Instant asked_at);
+
 // What the tries to renew a lease have shown so far: how long the next may take, and why the lease has ended.
 class RenewalTries {
  public:
@@ -77,7 +82,7 @@ class Renewer {
   ~Renewer();  // calls stop()
 
   // When the first renewal is due, so that the thread must be running by then; k_never if there is no lease.
-  Instant first_due() const;
+  Instant first_due() const { return first_renewal(lease_, ttl_); }
 
   // Says how long before the end of the lease the work is stopped. Call it before start().
   void set_stop_margin(Duration margin) { tries_.set_stop_margin(margin); }
@@ -120,7 +125,6 @@ class Renewer {
   Status make_thread();
   void run();
   bool wait_until_due(Instant due);
-  Instant due_from(Instant confirmed) const;
   bool renew_once(Instant now);
   void report(RenewalEvent event);
 

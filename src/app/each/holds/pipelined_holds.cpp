@@ -6,7 +6,6 @@
 #include <sys/timerfd.h>
 
 #include <cerrno>
-#include <tuple>
 
 namespace klock {
 namespace {
@@ -18,7 +17,16 @@ constexpr Duration k_file_check_interval = Milliseconds(100);
 constexpr Duration k_check_interval_after_end = Milliseconds(1500);
 // Most flushes are over sooner, and a check would add half to the cost of their items.
 constexpr Duration k_time_to_settle = Milliseconds(250);
-constexpr Duration k_shortest_renewal_interval = Milliseconds(20);
+
+// A hold that is due for a check. If a round cannot take all, the least go first.
+struct DueCheck {
+  enum class Rank { invocation, renewal, confirmation } rank;
+  Instant since;
+  HoldId id;
+  bool renews;
+
+  auto operator<=>(const DueCheck&) const = default;
+};
 
 }  // namespace
 
@@ -32,7 +40,8 @@ Status PipelinedHolds::open(Hold& hold, const Lease& lease) {
   if (has_requests_) has_news_.reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   if (has_news_) interruption_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
   if (!interruption_) return system_failure("cannot prepare the renewal thread", errno);
-  note_lease(entries_[k_hold_of_invocation] = {{nullptr, nullptr, lease}, &hold}, lease.deadline);
+  Entry& own = entries_[k_hold_of_invocation] = {{nullptr, nullptr, lease}, &hold};
+  plan_renewal(own, first_renewal(lease, ttl_));
   next_check_ = BootClock::now() + k_file_check_interval;
   due_ = next_due();
   capacity_ = find_capacity();
@@ -193,15 +202,9 @@ Instant PipelinedHolds::next_due() {
   return take_ ? Instant() : std::min({next_check_, next_renewal_, endings_.times().due});
 }
 
-// An ancestor renews a joined hold with its own ttl, so the interval follows from the time that is left.
-void PipelinedHolds::note_lease(Entry& entry, Instant deadline) {
-  entry.lock.lease.deadline = deadline;
-  const Instant now = BootClock::now();
-  entry.renew_at = deadline == k_never       ? k_never
-                   : entry.lock.lease.joined ? now + std::max<Duration>(renewal_interval(deadline - now),
-                                                                        k_shortest_renewal_interval)
-                                             : lease_start(deadline, ttl_) + renewal_interval(ttl_);
-  next_renewal_ = std::min(next_renewal_, entry.renew_at);
+void PipelinedHolds::plan_renewal(Entry& entry, Instant time) {
+  entry.renew_at = time;
+  next_renewal_ = std::min(next_renewal_, time);
 }
 
 void PipelinedHolds::lose(HoldId id, Lost loss) {
@@ -277,11 +280,10 @@ Duration PipelinedHolds::check_interval() const {
          static_cast<int>(1 + entries_.size() / std::max(size_.get(), 4 * RequestSize::k_few));
 }
 
-// Renewals that are due soon come early, so that they share a round. If a round cannot take all that is due,
-// the invocation's own hold comes first, then the renewals, and then the checks that have waited longest.
+// Renewals that are due soon come early, so that they share a round.
 PipelinedHolds::Checks PipelinedHolds::choose_checks(Instant now, bool& has_more) {
   next_renewal_ = k_never;
-  std::vector<std::tuple<bool, bool, Instant, HoldId>> due;
+  std::vector<DueCheck> due;
   for (auto& [id, entry] : entries_) {
     // After being suspended or frozen we must not assume that we still hold the lock.
     if (now >= entry.lock.lease.deadline) lose(id, {.why = tries_.why_expired(), .expired = true});
@@ -289,15 +291,20 @@ PipelinedHolds::Checks PipelinedHolds::choose_checks(Instant now, bool& has_more
     const bool is_item = id != k_hold_of_invocation;
     const bool renews = entry.renew_at <= now + renewal_interval(ttl_) / 4 || (has_failed_ && !is_item);
     if (!renews) next_renewal_ = std::min(next_renewal_, entry.renew_at);
-    if (renews || now >= entry.check_from)
-      due.emplace_back(is_item, !renews, renews ? entry.renew_at : entry.check_from, id);
+    if (!renews && now < entry.check_from) continue;
+    if (!is_item)
+      due.push_back({DueCheck::Rank::invocation, now, id, renews});
+    else if (renews)
+      due.push_back({DueCheck::Rank::renewal, entry.renew_at, id, renews});
+    else
+      due.push_back({DueCheck::Rank::confirmation, entry.check_from, id, renews});
   }
   std::ranges::sort(due);
   has_more = due.size() > size_.get();
   due.resize(std::min(due.size(), size_.get()));
   Checks checks;
-  for (const auto& [is_item, only_confirms, since, id] : due)
-    checks.emplace_back(id, only_confirms && has_leases_ ? Hold::Extend::no : Hold::Extend::yes);
+  for (const DueCheck& one : due)
+    checks.emplace_back(one.id, one.renews || !has_leases_ ? Hold::Extend::yes : Hold::Extend::no);
   return checks;
 }
 
@@ -320,12 +327,14 @@ void PipelinedHolds::on_checked(Round& round, HoldId id, Hold::Extend extend, Re
   round.is_logged_in |= is_own;
   if (auto loss = loss_in(*renewal)) {
     if (extends) return lose(id, *std::move(loss));
-    next_renewal_ = entry.renew_at =
-        round.begun;  // only a renewal restores a hold that the store has forgotten
-    return;
+    // Only a renewal restores a hold that the store has forgotten.
+    return plan_renewal(entry, round.begun);
   }
   auto& renewed = std::get<Renewed>(*renewal);
-  if (extends) note_lease(entry, renewed.deadline);
+  if (extends) {
+    entry.lock.lease.deadline = renewed.deadline;
+    plan_renewal(entry, next_renewal(entry.lock.lease, ttl_, round.begun));
+  }
   if (is_own || (extends && has_leases_)) tell(id, Confirmed{entry.lock.lease.deadline});
   if (is_own && tries_.note_try(round.begun, nullptr)) tell(id, Recovered{});
   if (is_own && renewed.reclaimed) tell(id, Reclaimed{});
@@ -365,7 +374,7 @@ void PipelinedHolds::on_attempt(Round& round, std::size_t index, Result<Attempt>
   auto& [id, claim] = take_->claims[index];
   Entry& entry = entries_[id] = {{std::move(claim), take_->acquisitions[index]->take_hold(),
                                   lease != nullptr ? *lease : Lease{.deadline = round.begun + ttl_}}};
-  note_lease(entry, entry.lock.lease.deadline);
+  plan_renewal(entry, first_renewal(entry.lock.lease, ttl_));
   entry.check_from = round.begun + check_interval();
   if (lease != nullptr) take_->taken.back().descriptors = entry.hold->descriptors();
 }
@@ -389,7 +398,9 @@ void PipelinedHolds::show_descriptors() {
 // A thousand holds may be waiting for a flush, and sending them all after each take would be slow.
 void PipelinedHolds::show_new_descriptors(const std::vector<TakenLock>& taken) {
   shown_ += taken.size();
-  if (4 * shown_ > 5 * (entries_.size() + endings_.size())) return show_descriptors();
+  const std::size_t in_use = entries_.size() + endings_.size();
+  const std::size_t most_released = in_use / 4;  // whose descriptors the guard may still have
+  if (shown_ > in_use + most_released) return show_descriptors();
   std::vector<int> descriptors;
   for (const TakenLock& one : taken) std::ranges::copy(one.descriptors, std::back_inserter(descriptors));
   guard_->keep_open_too(descriptors);

@@ -101,7 +101,7 @@ class PipelinedHolds {
   void tell(HoldId id, decltype(HoldNews::event) event) { round_news_.push_back({id, std::move(event)}); }
   void publish_news();
   Instant next_due();
-  void note_lease(Entry& entry, Instant deadline);
+  void plan_renewal(Entry& entry, Instant time);
   void lose(HoldId id, Lost loss);
   StoreCapacity find_capacity() const;
   void perform_request(Round& round);

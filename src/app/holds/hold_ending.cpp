@@ -14,6 +14,7 @@ constexpr Duration k_longest_try_of_mark = std::chrono::seconds(5);
 // A signal may come by chance, as when a caller stops its nested run, and must not leave the lock taken for
 // the rest of the lease.
 constexpr Duration k_try_after_signal = Milliseconds(300);
+constexpr Instant k_at_once{};
 
 Instant end_of(Duration time, Instant begin) {
   return time == Duration::max() ? k_never : begin + time;
@@ -91,17 +92,29 @@ HoldEnding::Next HoldEnding::next(Instant now) {
   return {step_, std::min(limit(), is_lost ? now + Hold::k_time_to_log_loss : lease_end_)};
 }
 
-Instant HoldEnding::limit_of_mark() const {
-  const Instant by_signals = signals_ == 0 ? k_never : signals_ == 1 ? lease_end_ : Instant();
-  return std::min(by_signals, end_of(patience_.mark, release_begun_));
+// Until when the user is willing to wait for an earned mark; see Patience::of().
+Instant HoldEnding::end_of_wait_for_mark() const {
+  const Instant end_of_patience = end_of(patience_.mark, release_begun_);
+  if (signals_ == 0) return end_of_patience;
+  if (signals_ == 1) return std::min(end_of_patience, lease_end_);
+  return k_at_once;
 }
 
-// When the present step is given up. A hold whose lease is over gets only a first try, which logs its loss.
+// When the release is given up, or a mark that has no more time than that.
+Instant HoldEnding::limit_of_release() const {
+  Instant limit = end_of(patience_.release, release_begun_);
+  // A hold whose lease is over gets only a first try, which logs its loss.
+  const bool is_first_try = step_ != Step::add_mark && tries_ == 0;
+  if (!is_first_try) limit = std::min(limit, lease_end_);
+  // A release that is to set an earned mark outlasts the cutoff for as long as that mark would.
+  if (owes_mark()) return std::min(limit, std::max(cutoff_, end_of_wait_for_mark()));
+  return std::min(limit, cutoff_);
+}
+
+// When the present step is given up.
 Instant HoldEnding::limit() const {
-  if (step_ == Step::add_mark && owes_mark()) return std::max(least_for_mark_, limit_of_mark());
-  const bool needs_lease = tries_ > 0 || step_ == Step::add_mark;
-  return std::min({needs_lease ? lease_end_ : k_never, end_of(patience_.release, release_begun_),
-                   owes_mark() ? std::max(cutoff_, limit_of_mark()) : cutoff_});
+  if (step_ == Step::add_mark && owes_mark()) return std::max(least_for_mark_, end_of_wait_for_mark());
+  return limit_of_release();
 }
 
 HoldEnd HoldEnding::end() const {

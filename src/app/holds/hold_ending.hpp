@@ -133,7 +133,8 @@ class HoldEnding {
   void on_hold_ended(bool was_ours, bool has_mark, Instant now);
   void end_release(Instant now);
   void begin(Step step);
-  Instant limit_of_mark() const;
+  Instant end_of_wait_for_mark() const;
+  Instant limit_of_release() const;
   Instant limit() const;
 
   EndPlan plan_;

@@ -96,7 +96,8 @@ class Dump {
         Mark& mark = one.mark;
         MarkKey key = parse_mark_key(mark.key);
         // The first scan may have missed the marks of a younger witness.
-        if (key.kind == MarkKind::witness && (mark.since_wall_ms > begun_ms_ || mark.note.file.empty()))
+        if (key.kind == MarkKind::witness &&
+            (mark.since_wall_ms > begun_ms_ || Witness::id_in(mark.note).empty()))
           continue;
         mark.key = std::move(key.key);
         KLOCK_CHECK(add(DumpedMark{key.kind, lock_of(one.lock_key), std::move(mark)}));
@@ -120,7 +121,7 @@ class Dump {
       const bool is_scanned = marks_ != nullptr && is_wanted_key(job.lock.key);
       if (!job.pause || is_scanned || (only_ && job.lock.key != only_->key)) continue;
       // In the default store, the job's pause may be another user's.
-      KLOCK_TRY(pause, marks_ ? marks_->mark(job.lock, k_pause_key, context_.deadline()) : job.pause);
+      KLOCK_TRY(pause, marks_ ? read_pause(*marks_, job.lock, context_.deadline()) : job.pause);
       if (!pause || pause->binds_all_users) continue;
       if (pause->until_wall_ms == 0)
         pause->until_wall_ms = wall_ms() + pause->expires_in.value_or(k_life_of_endless_mark).count();

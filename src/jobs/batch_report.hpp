@@ -3,7 +3,7 @@
 // of batches" in src/INTERNALS.md defines. All functions are pure.
 #pragma once
 
-#include "lease/facets.hpp"
+#include "jobs/mark_kinds.hpp"
 
 namespace klock {
 
@@ -18,14 +18,6 @@ inline constexpr std::size_t k_longest_output =
 // failures of earlier invocations; see kept_report().
 inline constexpr char k_report_with_failures[] = "failed";
 inline constexpr char k_report_without_failures[] = "other";
-
-struct ReportName {
-  LockName batch;
-  std::string place;  // one of those two; for a running report, the id of the invocation's hold
-
-  // On a server a report is a mark, under a key that --once refuses.
-  MarkName as_mark() const { return {batch, " report " + place}; }
-};
 
 std::vector<MarkName> as_marks(const std::vector<ReportName>& names);
 

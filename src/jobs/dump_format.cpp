@@ -89,8 +89,8 @@ std::optional<DumpEntry> read_mark(const StoredJson& json, MarkKind kind, LockNa
   const MarkNote& note = mark.note;
   const std::string plain_part = note.file + note.mtime + note.digest + note.work + note.argv;
   if (mark.until_wall_ms == 0 || (kind != MarkKind::pause && !is_stored_word(mark.key)) ||
-      (kind == MarkKind::witness && !is_stored_word(note.file)) || !is_printable(plain_part, ' ') ||
-      (!note.job.empty() && !is_stored_word(note.job)) ||
+      (kind == MarkKind::witness && !is_stored_word(Witness::id_in(note))) ||
+      !is_printable(plain_part, ' ') || (!note.job.empty() && !is_stored_word(note.job)) ||
       plain_part.size() + note.job.size() > k_longest_note)
     return std::nullopt;
   if (kind == MarkKind::work && json.flag("preview")) kind = MarkKind::preview;

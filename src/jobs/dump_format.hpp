@@ -4,7 +4,7 @@
 #pragma once
 
 #include "jobs/batch_report.hpp"
-#include "jobs/mark_keys.hpp"
+#include "jobs/mark_kinds.hpp"
 
 #include <array>
 #include <set>
@@ -14,11 +14,13 @@ namespace klock {
 
 inline constexpr std::size_t k_longest_dump_line = std::size_t{16} << 20;  // bytes
 
-// Mark::key is that of the work, and "" for a pause. A witness has its id in MarkNote::file.
+// Mark::key is that of the work, and "" for a pause.
 struct DumpedMark {
   MarkKind kind = MarkKind::work;  // never `other`
   LockName lock;
   Mark mark;
+
+  Witness witness() const { return {{lock, mark.key}, Witness::id_in(mark.note)}; }  // if it is one
 };
 
 // An exclusive hold that only time ends.

@@ -142,7 +142,7 @@ bool Dispatcher::on_first_marks(const Items& items, const Result<MarksAtStart>& 
 }
 
 void Dispatcher::keep_witness() {
-  Witness* const witness = invocation_.witness;
+  WitnessWriter* const witness = invocation_.witness;
   const Duration life = settings_.once_ttl.value;
   if (witness == nullptr || is_keeping_witness_ || !witness->is_due()) return;
   is_keeping_witness_ = true;

@@ -3,7 +3,6 @@
 // It never waits: its caller does, and tells it what has happened.
 #pragma once
 
-#include "app/each/drain.hpp"
 #include "app/each/held_items.hpp"
 #include "app/each/invocation_state.hpp"
 #include "app/each/item_marks.hpp"
@@ -78,7 +77,7 @@ class Dispatcher final : public HeldItems::Listener {
   const bool has_leases_ = context_.store->capabilities().leases;
   HeldLock& lock_ = invocation_.lock;
   const std::string id_ = lock_.lease.joined ? lock_.lease.joined_id : lock_.claim.token.id();
-  const MarkName drain_request_ = drain_request(batch_.names.batch(), lock_.claim.token.id());
+  const MarkName drain_request_ = DrainRequest{batch_.names.batch(), lock_.claim.token.id()}.as_mark();
   Fd interrupted_;
   Interrupt interrupt_;  // is raised when the invocation is to end early
 

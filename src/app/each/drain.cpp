@@ -8,6 +8,7 @@
 #include "app/users/user_contexts.hpp"
 #include "app/wait/waiting.hpp"
 #include "holder/identity.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "output/escape.hpp"
 #include "util/exit_status.hpp"
 #include "util/text/join.hpp"
@@ -67,6 +68,10 @@ class Drain {
     return *context_of(invocation)->store->facets().marks;
   }
 
+  MarkName request_to(const Holder& invocation) const {
+    return DrainRequest{batch_, invocation.id}.as_mark();
+  }
+
   bool is_chosen(const Holder& invocation) const {
     if (choice_.id && invocation.id != *choice_.id) return false;
     return (choice_.id && !choice_.host) || invocation.who.host == choice_.host.value_or(self_.host);
@@ -100,7 +105,7 @@ class Drain {
   }
 
   Status ask_one(const Holder& invocation) const {
-    const Once request{drain_request(batch_, invocation.id).key, k_drain_request_life};
+    const Once request{request_to(invocation).key, k_drain_request_life};
     const Claim claim{.lock = batch_, .token = {}, .once = request, .who = self_};
     return marks_of(invocation).add_marks({{claim}}, context_.deadline(), {});
   }
@@ -108,8 +113,7 @@ class Drain {
   // A store that has forgotten a hold has forgotten the request too, and the hold may be back before any
   // poll.
   void repeat_if_forgotten(const Holder& invocation) const {
-    const auto found =
-        marks_of(invocation).read_marks({drain_request(batch_, invocation.id)}, context_.deadline(), {});
+    const auto found = marks_of(invocation).read_marks({request_to(invocation)}, context_.deadline(), {});
     if (found && !found->front()) static_cast<void>(ask_one(invocation));
   }
 
@@ -138,9 +142,8 @@ class Drain {
     // An invocation removes its request only if it has noticed that.
     for (const WatchedHold& invocation : watch.holds())
       if (invocation.is_over)
-        static_cast<void>(
-            marks_of(invocation.holder)
-                .clear_mark(batch_, drain_request(batch_, invocation.holder.id).key, context_.deadline()));
+        static_cast<void>(marks_of(invocation.holder)
+                              .clear_mark(batch_, request_to(invocation.holder).key, context_.deadline()));
     return watch.are_all_over() ? k_exit_ok : k_exit_busy;
   }
 

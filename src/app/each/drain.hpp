@@ -7,12 +7,6 @@
 
 namespace klock {
 
-// The request to the invocation whose hold of `batch` has the id `invocation`. It is a mark under a key that
-// --once refuses, and so a stored format. Mark::who is the sender.
-inline MarkName drain_request(const LockName& batch, const std::string& invocation) {
-  return {batch, " drain " + invocation};
-}
-
 // Blocks until the chosen invocations have ended, or --wait runs out, and returns the exit status. Each
 // request has
 // --store-timeout. Precondition: the store has shared locks. Errors: the store's; refused if a request could

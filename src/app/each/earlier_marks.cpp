@@ -18,7 +18,7 @@ void add_earlier_versions(MarkQuery& query, std::size_t owner, const Batch& batc
 }  // namespace
 
 Claim claim_of_start(Claim claim) {
-  claim.once->key = key_of_start(claim.once->key);
+  claim.once->key = ItemStart{{claim.lock, claim.once->key}}.as_mark().key;
   return claim;
 }
 
@@ -38,7 +38,7 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
     if (!marks[i].name || marks[i].lacks_note) add_earlier_versions(earlier, i, batch, items[i], locks);
     for (const LockName& lock : std::span(locks).subspan(1)) {
       if (!marks[i].name && !batch.request.changed) earlier.add(i, lock, batch.key);
-      earlier.add(i, lock, k_pause_key);
+      earlier.add(i, PauseName{lock}.as_mark());
     }
   }
   KLOCK_TRY(found, earlier.read(batch, context, interrupt));
@@ -46,11 +46,11 @@ Result<ItemMarks> read_all_marks(const Batch& batch, const Context& context, con
   for (std::size_t k = 0; k < found.size(); ++k) {
     if (!found[k]) continue;
     const std::size_t i = earlier.owners[k];
-    if (earlier.names[k].key == k_pause_key) {
+    if (parse_mark_key(earlier.names[k].key).kind == MarkKind::pause) {
       marks[i].has_earlier_pause = true;
     } else if (!marks[i].is_done) {
       marks[i] = {std::move(earlier.names[k]), found[k]->since_wall_ms, true, marks[i].has_earlier_pause};
-      starts.add(i, batch.lock_of(items[i]), key_of_start(batch.key));
+      starts.add(i, ItemStart{{batch.lock_of(items[i]), batch.key}}.as_mark());
     }
   }
   KLOCK_TRY(started, starts.read(batch, context, interrupt));

@@ -225,7 +225,8 @@ void HeldItems::report_success(HeldItem& item, const HoldOutcome& outcome) {
   if (outcome.mark != HoldOutcome::Mark::missing) {
     if (has_told_of_wait_) invocation_.tell(batch_.quoted(item.index) + " has its mark now");
     if (item.row->note.has_grown()) return report_failure({&item}, describe_mismatch(MarkMatch::grown_file));
-    if (batch_.request.changed) needless_starts_.push_back({item.claim->lock, key_of_start(batch_.key)});
+    if (batch_.request.changed)
+      needless_starts_.push_back(ItemStart{{item.claim->lock, batch_.key}}.as_mark());
     return listener_.on_end(item.index, {ItemEnd::done});
   }
   const Error error =

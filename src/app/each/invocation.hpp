@@ -61,7 +61,7 @@ struct Invocation {
   PipelinedHolds& holds;
   TaskRunner& tasks;
   const MoveCheck* move_check = nullptr;        // once it has run
-  Witness* witness = nullptr;                   // nullptr: none is kept
+  WitnessWriter* witness = nullptr;             // nullptr: none is kept
   PendingMessages messages{context, SIZE_MAX};  // no item starts while there are any
   CommandOutcome end = {};                      // of the invocation, as the work of its run
 

@@ -56,7 +56,7 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
   if (!inspected && inspected.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     const StoreTurn turn(batch.store_access, context);
     KLOCK_TRY(marks, context.store->marks());
-    KLOCK_TRY(pause, marks->mark(locks.back(), k_pause_key, turn.deadline()));
+    KLOCK_TRY(pause, read_pause(*marks, locks.back(), turn.deadline()));
     return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
   KLOCK_CHECK(inspected);
@@ -178,7 +178,7 @@ Result<std::size_t> clear_marks(const Batch& batch, const Context& context, cons
   MarkQuery all;
   for (std::size_t i = 0; i < items.size(); ++i) {
     add_all_names(all, i, batch, items[i]);
-    all.add(items.size(), batch.lock_of(items[i]), key_of_start(batch.key));  // it does not count
+    all.add(items.size(), ItemStart{{batch.lock_of(items[i]), batch.key}}.as_mark());  // it does not count
   }
   KLOCK_TRY(found, all.read(batch, context, {}));
   std::vector<MarkName> stored;

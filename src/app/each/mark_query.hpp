@@ -40,7 +40,10 @@ struct MarkQuery {
   std::vector<std::size_t> owners;
 
   void add(std::size_t owner, LockName lock, std::string key) {
-    names.push_back({std::move(lock), std::move(key)});
+    add(owner, {std::move(lock), std::move(key)});
+  }
+  void add(std::size_t owner, MarkName name) {
+    names.push_back(std::move(name));
     owners.push_back(owner);
   }
   Result<BriefMarks> read(const Batch& batch, const Context& context, Interrupt interrupt) const {

@@ -6,6 +6,7 @@
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/users/user_contexts.hpp"
+#include "jobs/mark_kinds.hpp"
 
 #include <sys/stat.h>
 
@@ -46,7 +47,7 @@ Result<bool> is_batch_of(const Context& context, const std::string& name, const 
   MarkStore* const marks = context.store->facets().marks;
   if (record.is_batch || !record.first_start_ms || marks == nullptr) return record.is_batch;
   std::vector<MarkName> names;
-  for (const LockName& lock : item) names.insert(names.end(), {{lock, "done"}, {lock, k_pause_key}});
+  for (const LockName& lock : item) names.insert(names.end(), {{lock, "done"}, PauseName{lock}.as_mark()});
   const auto found = marks->read_marks(names, context.deadline(), {});
   if (!found && found.error().kind != ErrorKind::refused) KLOCK_CHECK(found);
   return found && std::ranges::any_of(*found, &std::optional<BriefMark>::has_value);

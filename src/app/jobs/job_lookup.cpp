@@ -5,6 +5,7 @@
 #include "app/users/user_contexts.hpp"
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
+#include "jobs/mark_kinds.hpp"
 
 #include <algorithm>
 
@@ -195,7 +196,7 @@ Result<NamedJob> job_named(const Context& context, const std::string& name,
 std::optional<Milliseconds> rest_of_pause(const Context& context, const LockName& lock, const Pause& pause) {
   if (pause.expires_in) return pause.expires_in;
   if (MarkStore* const marks = context.store->facets().marks)
-    if (const auto mark = marks->mark(lock, k_pause_key, context.deadline()))
+    if (const auto mark = read_pause(*marks, lock, context.deadline()))
       return *mark ? (*mark)->expires_in : Milliseconds();
   return pause.until_wall_ms > 0 ? std::optional(Milliseconds(pause.until_wall_ms - wall_ms()))
                                  : std::nullopt;

@@ -7,7 +7,7 @@
 #include "app/users/user_contexts.hpp"
 #include "holder/identity.hpp"
 #include "jobs/batch_report.hpp"
-#include "jobs/mark_keys.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "util/environment.hpp"
 #include "util/text/shell_word.hpp"
 

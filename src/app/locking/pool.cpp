@@ -2,6 +2,7 @@
 #include "app/locking/pool.hpp"
 
 #include "app/wait/waiting.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "util/random.hpp"
 
 #include <algorithm>
@@ -145,7 +146,7 @@ class Pool::Waiter final : public Acquisition {
   Status read_pause() {
     const Instant deadline = BootClock::now() + request_time_;
     if (MarkStore* const marks = store_.facets().marks; is_blind_) {
-      if (marks != nullptr) pause_ = marks->mark(claim_.lock, k_pause_key, deadline).value_or(std::nullopt);
+      if (marks != nullptr) pause_ = klock::read_pause(*marks, claim_.lock, deadline).value_or(std::nullopt);
       return {};
     }
     KLOCK_CHECK(inspect_with_pool({}, deadline));

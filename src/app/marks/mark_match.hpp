@@ -5,7 +5,7 @@
 
 #include "app/marks/file_state.hpp"
 #include "app/requests.hpp"
-#include "jobs/mark_keys.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "lease/lock_state.hpp"
 #include "util/result.hpp"
 

@@ -3,7 +3,7 @@
 
 #include "app/jobs/job_lookup.hpp"
 #include "app/wait/waiting.hpp"
-#include "jobs/mark_keys.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "output/escape.hpp"
 #include "store/open.hpp"
 #include "util/text/join.hpp"
@@ -21,7 +21,7 @@ Result<bool> is_unknown_job(const Context& context, const std::string& job, cons
   KLOCK_TRY(stored, context.store->facets().jobs->read_jobs(job, context.deadline(), interrupt));
   if (!stored.records.empty()) return false;
   MarkStore* const marks = context.store->facets().marks;
-  KLOCK_TRY(pause, marks ? marks->mark(paused, k_pause_key, context.deadline())
+  KLOCK_TRY(pause, marks ? read_pause(*marks, paused, context.deadline())
                          : context.store->inspect(paused, context.deadline(), interrupt)
                                .transform([](const LockState& state) { return state.pause; }));
   return !pause;
@@ -73,7 +73,7 @@ Status add_unmoved_jobs(const Context& context, const std::vector<MarkOfLock>& m
     const std::string job = job_of_mark(one.lock_key.substr(prefix.size()), batches);
     if (jobs.contains(job) || jobs.size() > k_most_named_jobs) continue;
     names.push_back(one.name());
-    names.push_back({{job, prefix + job}, key_of_waiver(one.mark.key)});
+    names.push_back(Waiver{{{job, prefix + job}, one.mark.key}}.as_mark());
   }
   if (names.empty()) return {};
   KLOCK_TRY(found, context.store->facets().marks->read_marks(names, context.deadline(), {}));
@@ -127,10 +127,10 @@ Result<std::optional<Error>> MoveCheck::if_pending(Error refusal, Interrupt inte
 }
 
 Result<std::optional<Error>> MoveCheck::check_marks(Interrupt interrupt) {
-  const std::string& key = *work_.key;
+  const MarkName work{work_.lock, *work_.key};
   const std::string id = memo_ ? memo_->witness : "";
-  std::vector<MarkName> names{{work_.lock, key_of_waiver(key)}, {work_.lock, key_of_witness(key)}};
-  if (memo_) names.push_back({work_.lock, key_of_witness(key, id)});
+  std::vector<MarkName> names{Waiver{work}.as_mark(), Witness{work}.as_mark()};
+  if (memo_) names.push_back(Witness{work, id}.as_further_mark());
   KLOCK_TRY(marks, context_.store->marks());
   KLOCK_TRY(found, marks->read_marks(names, context_.deadline(), interrupt));
   if (found[0]) return std::nullopt;
@@ -139,7 +139,7 @@ Result<std::optional<Error>> MoveCheck::check_marks(Interrupt interrupt) {
     KLOCK_TRY(marked, work_.find_marked_on_host(*host_, interrupt));
     if (!marked.empty()) return marked_on_host(marked);
   }
-  if (!memo_ || (found[1] && found[1]->note.file == id) || found[2]) return std::nullopt;
+  if (!memo_ || (found[1] && Witness::id_in(found[1]->note) == id) || found[2]) return std::nullopt;
   return if_pending({ErrorKind::config,
                      "this server has lost the marks that this host has seen there, as after FLUSHDB or a "
                      "restart without persistence",

@@ -79,12 +79,12 @@ Status Restorer::add_mark(DumpedMark dumped) {
   const Milliseconds rest = time_until(mark.until_wall_ms);
   if (rest <= Milliseconds()) return {};
   mark.until_wall_ms = std::min(mark.until_wall_ms, wall_ms() + rest.count());
-  if (kind == MarkKind::start) mark.key = key_of_start(mark.key);
-  if (kind == MarkKind::preview) mark.key = key_of_preview(mark.key);
-  if (is_witness_or_waiver(kind))
+  if (is_witness_or_waiver(kind)) {
     witnesses_.push_back(std::move(dumped));
-  else
+  } else {
+    mark.key = spell_mark_key({kind, mark.key});
     (kind == MarkKind::start ? starts_ : marks_).push_back({std::move(lock.key), std::move(mark)});
+  }
   if (marks_.size() + starts_.size() + witnesses_.size() < part_size_.get()) return {};
   const Instant begun = BootClock::now();
   KLOCK_CHECK(finish());
@@ -132,21 +132,22 @@ Status Restorer::write_witnesses() {
   if (all.empty() || only_counts_ || store == nullptr) return {};
   if (store_.capabilities().host_only) {
     HostStore* const host = store_.facets().host;
-    for (const auto& [kind, lock, mark] : all)
-      if (const auto memo = host ? host->memo(lock) : std::nullopt; memo && memo->witness == mark.note.file)
-        host->remove_memo(lock);
+    for (const DumpedMark& one : all)
+      if (const auto memo = host ? host->memo(one.lock) : std::nullopt;
+          memo && memo->witness == one.witness().id)
+        host->remove_memo(one.lock);
     return {};
   }
   std::vector<MarkOfLock> marks, further;
   for (const auto& [kind, lock, mark] : all)
-    marks.emplace_back(MarkOfLock{lock.key, mark}).mark.key =
-        kind == MarkKind::waiver ? key_of_waiver(mark.key) : key_of_witness(mark.key);
+    marks.emplace_back(MarkOfLock{lock.key, mark}).mark.key = spell_mark_key({kind, mark.key});
   KLOCK_CHECK(store->merge_marks(marks, context_.deadline(), {}));
   KLOCK_TRY(stored, store->read_marks(names_of_marks(marks), context_.deadline(), {}));
-  for (std::size_t i = 0; i < all.size(); ++i)
-    if (const Mark& mark = all[i].mark;
-        all[i].kind == MarkKind::witness && stored[i] && stored[i]->note.file != mark.note.file)
-      further.emplace_back(marks[i]).mark.key = key_of_witness(mark.key, mark.note.file);
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (all[i].kind != MarkKind::witness || !stored[i]) continue;
+    if (const Witness witness = all[i].witness(); Witness::id_in(stored[i]->note) != witness.id)
+      further.emplace_back(marks[i]).mark.key = witness.as_further_mark().key;
+  }
   if (!further.empty()) KLOCK_CHECK(store->merge_marks(further, context_.deadline(), {}));
   return {};
 }

@@ -2,7 +2,7 @@
 #include "app/moves/witness.hpp"
 
 #include "holder/identity.hpp"
-#include "jobs/mark_keys.hpp"
+#include "jobs/mark_kinds.hpp"
 #include "util/random.hpp"
 
 namespace klock {
@@ -30,30 +30,31 @@ MarkOfLock new_record(const MarkName& work, std::string key, Duration life, Mark
 
 }  // namespace
 
-bool Witness::is_due() const {
+bool WitnessWriter::is_due() const {
   return !context_.store->capabilities().host_only && BootClock::now() >= next_keep_;
 }
 
 // The id of a witness that lasts long enough, or "".
-Result<std::string> Witness::stored_id(Duration life, Instant deadline, Interrupt interrupt) const {
+Result<std::string> WitnessWriter::stored_id(Duration life, Instant deadline, Interrupt interrupt) const {
   KLOCK_TRY(marks, context_.store->marks());
   const KeptConnection connection(*context_.store);
-  const std::string key = key_of_witness(work_.key);
+  const std::string key = Witness{work_}.as_mark().key;
   KLOCK_TRY(found, marks->mark(work_.lock, key, deadline));
-  if (memo_ && !memo_->witness.empty() && (!found || found->note.file != memo_->witness))
+  if (memo_ && !memo_->witness.empty() && (!found || Witness::id_in(found->note) != memo_->witness))
     return std::string();
   const Duration needed = life + slack_of(life) + k_least_margin;
-  if (found && found->expires_in >= needed) return found->note.file;
+  if (found && found->expires_in >= needed) return Witness::id_in(found->note);
   KLOCK_TRY(id, random_hex128());
-  const MarkOfLock witness = new_record(work_, key, needed + slack_of(life) + k_least_margin, {id});
+  const MarkOfLock witness =
+      new_record(work_, key, needed + slack_of(life) + k_least_margin, Witness{work_, id}.note());
   KLOCK_TRY(added, marks->merge_marks({witness}, deadline, interrupt));
-  if (found && added == 0) return found->note.file;
+  if (found && added == 0) return Witness::id_in(found->note);
   // On PostgreSQL, each of two that race may count the witness as its own.
   KLOCK_TRY(stored, marks->read_marks({{work_.lock, key}}, deadline, interrupt));
-  return stored.front().value_or(BriefMark()).note.file;
+  return Witness::id_in(stored.front().value_or(BriefMark()).note);
 }
 
-void Witness::keep(Duration life, Instant deadline, Interrupt interrupt) {
+void WitnessWriter::keep(Duration life, Instant deadline, Interrupt interrupt) {
   const std::int64_t until_ms = wall_ms_after(life);
   const auto id = stored_id(life, deadline, interrupt);
   if (!id)
@@ -65,7 +66,7 @@ void Witness::keep(Duration life, Instant deadline, Interrupt interrupt) {
   next_keep_ = BootClock::now() + slack_of(life) + k_least_margin;
 }
 
-void Witness::write_memo() const {
+void WitnessWriter::write_memo() const {
   if (!is_stored_) return;
   const Context host = host_context(context_);
   HostStore& store = *host.store->facets().host;
@@ -78,7 +79,7 @@ void Witness::write_memo() const {
 
 void keep_witness(const Context& context, const MarkName& work, Duration life, bool is_new, Instant deadline,
                   Interrupt interrupt) {
-  Witness witness(context, work);
+  WitnessWriter witness(context, work);
   if (!witness.is_due()) return;
   const auto memo = is_new ? std::nullopt : host_context(context).store->facets().host->memo(work.lock);
   if (memo && memo->key == work.key && memo->store == context.store->describe() && is_up_to_date(*memo, life))
@@ -92,8 +93,9 @@ Status waive(const Context& context, const MarkName& work) {
     if (const auto memo = host->memo(work.lock); memo && memo->key == work.key) host->remove_memo(work.lock);
   if (context.store->capabilities().host_only) return {};
   KLOCK_TRY(marks, context.store->marks());
-  const auto added = marks->merge_marks(
-      {new_record(work, key_of_waiver(work.key), context.settings.once_ttl.value)}, context.deadline(), {});
+  const auto added =
+      marks->merge_marks({new_record(work, Waiver{work}.as_mark().key, context.settings.once_ttl.value)},
+                         context.deadline(), {});
   if (!added && added.error().kind != ErrorKind::refused) KLOCK_CHECK(added);
   return {};
 }

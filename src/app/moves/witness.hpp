@@ -17,9 +17,9 @@ namespace klock {
 
 // Keeps the witness and the memo for marks that a run or an invocation has set or found. Best effort, and
 // does nothing in a local store. One thread at a time may use it.
-class Witness {
+class WitnessWriter {
  public:
-  Witness(const Context& context, MarkName work) : context_(context), work_(std::move(work)) {}
+  WitnessWriter(const Context& context, MarkName work) : context_(context), work_(std::move(work)) {}
 
   // Whether marks need keep(): at first, and again at least a minute after it has returned. Does not block.
   bool is_due() const;
@@ -38,8 +38,8 @@ class Witness {
   Instant next_keep_{};
 };
 
-// All steps of a Witness for the mark of a run. Asks the server only if the memo is not up to date, or if
-// the mark `is_new` or has just been extended.
+// All steps of a WitnessWriter for the mark of a run. Asks the server only if the memo is not up to date, or
+// if the mark `is_new` or has just been extended.
 void keep_witness(const Context& context, const MarkName& work, Duration life, bool is_new, Instant deadline,
                   Interrupt interrupt);
 

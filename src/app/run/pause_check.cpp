@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/pause_check.hpp"
 
+#include "jobs/mark_kinds.hpp"
+
 #include <algorithm>
 
 namespace klock {
@@ -90,7 +92,7 @@ Result<std::optional<Pause>> PauseCheck::find_pause(const std::vector<LockName>&
     // A user may have the right to take locks, and so to read marks, but not to inspect locks.
     MarkStore* const marks = store_.facets().marks;
     if (!states && marks == nullptr) continue;
-    auto pause = states ? states->at(i).pause : marks->mark(names[i], k_pause_key, deadline);
+    auto pause = states ? states->at(i).pause : read_pause(*marks, names[i], deadline);
     if (!pause && is_transient(pause.error().kind)) return pause;
     if (!pause || !*pause) continue;
     paused_name_ = names[i].as_typed();

@@ -141,7 +141,10 @@ Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
 
 Status invocation_steps(Run& run, Batch& batch) {
   const KeptConnection connection(*run.context().store);
-  KLOCK_TRY(can_start, plan_run(run, plan_invocation));
+  KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) {
+              plan_invocation(plan);
+              plan.marks = {batch.names.batch(), batch.key};
+            }));
   if (!can_start || !prepare_disks(run, batch)) return {};
   run.plan.move_check = std::make_unique<MoveCheck>(run.context(), planned_work(batch, run.context()));
   KLOCK_TRY(marks, run.context().store->marks());

@@ -141,18 +141,20 @@ bool Dispatcher::on_first_marks(const Items& items, const Result<MarksAtStart>& 
   return true;
 }
 
+// A batch cannot leave this to its end, as it may run for days, and its host may die.
 void Dispatcher::keep_witness() {
   WitnessWriter* const witness = invocation_.witness;
-  const Duration life = settings_.once_ttl.value;
-  if (witness == nullptr || is_keeping_witness_ || !witness->is_due()) return;
+  if (witness == nullptr || is_keeping_witness_) return;
+  witness->note_marks(settings_.once_ttl.value, true);
+  if (!witness->is_due()) return;
   is_keeping_witness_ = true;
   // An invocation that ends early has only a moment for it, as the store may be away.
   const auto task = [=, this,
                      longest = is_raised(interrupt_) ? JobWriter::k_brief : settings_.store_timeout.value] {
     std::optional<StoreTurn> turn(std::in_place, batch_.store_access, context_);
-    witness->keep(life, std::min(turn->deadline(), BootClock::now() + longest), {});
+    witness->ask_server(context_, std::min(turn->deadline(), BootClock::now() + longest), {});
     turn.reset();
-    witness->write_memo();
+    witness->write_memo(context_);
   };
   invocation_.tasks.run(task, [this] { is_keeping_witness_ = false; });
 }

@@ -12,36 +12,46 @@
 
 #include "app/context.hpp"
 #include "jobs/host_store.hpp"
+#include "jobs/mark_kinds.hpp"
 
 namespace klock {
 
-// Keeps the witness and the memo for marks that a run or an invocation has set or found. Best effort, and
-// does nothing in a local store. One thread at a time may use it.
+// Keeps the witness and the memo of a run or an invocation on a server. The steps of the work only note that
+// there are marks, and this class decides what follows from that. Best effort. One thread at a time may use
+// it.
 class WitnessWriter {
  public:
-  WitnessWriter(const Context& context, MarkName work) : context_(context), work_(std::move(work)) {}
+  explicit WitnessWriter(MarkName work) : work_(std::move(work)) {}
 
-  // Whether marks need keep(): at first, and again at least a minute after it has returned. Does not block.
-  bool is_due() const;
+  // The server has marks of the work, which last for `life`. Unless they `may_be_new` or extended, a memo
+  // that is up to date spares all requests.
+  void note_marks(Duration life, bool may_be_new);
+  // Whether those marks need keep(): at first, and again at least a minute after it has returned.
+  bool is_due() const { return life_ && BootClock::now() >= next_keep_; }
+
+  // Calls the next two functions, if that is due.
+  void keep(const Context& context, Instant deadline, Interrupt interrupt);
   // Makes up to four requests. After the first call it creates no witness, as that would hide a loss.
-  void keep(Duration life, Instant deadline, Interrupt interrupt);
-  // Call it after keep(). Blocks for as long as the state directory does.
-  void write_memo() const;
+  void ask_server(const Context& context, Instant deadline, Interrupt interrupt);
+  void write_memo(const Context& context) const;  // blocks for as long as the state directory does
+
+  // What ask_server() sends, for a caller that has a request to add it to: a read of name(), and then a merge
+  // of the mark that plan_write() makes of the answer, if any. Errors: system.
+  MarkName name() const { return Witness{work_}.as_mark(); }
+  Result<std::optional<MarkOfLock>> plan_write(const std::optional<Mark>& found) const;
 
  private:
-  Result<std::string> stored_id(Duration life, Instant deadline, Interrupt interrupt) const;
+  bool is_lost(const std::optional<Mark>& found) const;
+  bool has_current_memo(const Context& context) const;
+  Result<std::string> stored_id(const Context& context, Instant deadline, Interrupt interrupt) const;
 
-  const Context& context_;
   const MarkName work_;
-  std::optional<Memo> memo_;  // of the last keep()
+  std::optional<Duration> life_;  // of the marks
+  bool may_be_new_ = false;
+  std::optional<Memo> memo_;  // of the last ask_server()
   bool is_stored_ = false;    // that call has found or set the witness of `memo_`
   Instant next_keep_{};
 };
-
-// All steps of a WitnessWriter for the mark of a run. Asks the server only if the memo is not up to date, or
-// if the mark `is_new` or has just been extended.
-void keep_witness(const Context& context, const MarkName& work, Duration life, bool is_new, Instant deadline,
-                  Interrupt interrupt);
 
 // For a clear of `work`, whether it has found a mark or not. Leaves a waiver on a server, if this user may
 // write one; in the default store, removes the memo. Errors: the store's.

@@ -103,6 +103,7 @@ Status plan_record(const RunRequest& request, const Settings& settings, Plan& pl
 Status plan_once(const RunRequest& request, const Context& context, Plan& plan) {
   if (!request.once) return {};
   const Claim& claim = plan.claims.front();
+  plan.marks = {claim.lock, claim.once->key};
   plan.work = work_of_run(request, claim.job->name);
   if (request.job) plan.note = {.job = plan.work.job, .work = plan.work.work, .argv = plan.work.argv};
   if (!request.dry_run) KLOCK_CHECK(check_standard_output(request));

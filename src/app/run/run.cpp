@@ -57,6 +57,7 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
   Run run{request, context.settings, signals, FallbackPolicy(context, is_display_only)};
   const Status ended = steps(run);
   run.command.reset();
+  if (run.witness) run.witness->keep(context, BootClock::now() + run.time_for_witness, {});
   if (!ended) run.outcome.failed(ended.error(), run.context().fail(run.failed_name(), ended.error()));
   if (run.fallback.fallback() != Fallback::none)
     run.outcome.report.degraded = run.fallback.is_locked() ? "local" : "run";
@@ -74,6 +75,7 @@ Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
     record_failed_start(run);
     return false;
   }
+  if (run.plan.marks && !run.context().store->capabilities().host_only) run.witness.emplace(*run.plan.marks);
   CommandOptions& command = run.plan.command;
   run.plan.output_fd = run.output.fd();
   command.original_mask = run.signals.original_mask();

@@ -8,6 +8,7 @@
 #include "app/locking/fallback.hpp"
 #include "app/locking/lock_set.hpp"
 #include "app/marks/disk_flush.hpp"
+#include "app/moves/witness.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/run/run_outcome.hpp"
@@ -33,8 +34,11 @@ struct Run {
   Fd shown_variables = {};  // lets a nested klock that has lost its environment find the hold
   OutputFile output = {};
   std::optional<DiskFlush> flush = {};  // see prepare_mark()
-  bool has_joined_start = false;        // the run has joined a hold, and records its start and its end itself
-  bool has_warned_of_program = false;   // see begin_work()
+  // Only for marks on a server. perform_run() and release_in_guard() end with WitnessWriter::keep().
+  std::optional<WitnessWriter> witness = {};
+  Duration time_for_witness = settings.store_timeout.value;
+  bool has_joined_start = false;       // the run has joined a hold, and records its start and its end itself
+  bool has_warned_of_program = false;  // see begin_work()
   std::unique_ptr<GuardedCommand> command = {};
   // Only the guard uses these.
   struct InGuard {

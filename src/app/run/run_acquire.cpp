@@ -4,7 +4,6 @@
 #include "app/locking/newest_wins.hpp"
 #include "app/locking/overdue.hpp"
 #include "app/marks/typed_spelling.hpp"
-#include "app/moves/witness.hpp"
 #include "app/run/pause_check.hpp"
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
@@ -60,26 +59,16 @@ class LockWait {
       run_.outcome.failed(own.error(), run_.context().fail(run_.request.name, own.error()));
       return record_failed_start(run_);
     }
-    const bool superseded = newest_ && newest_->superseded();
-    if (superseded) run_.outcome.report.reason = *newest_->superseded();
-    run_.context().explain(run_.request.name, superseded ? run_.outcome.report.reason
-                                                         : "skipped: " + *run_.request.once + " was " +
-                                                               describe_mark(done.mark));
-    const Context& context = run_.context();
-    const Status extended = superseded ? Status()
-                                       : extend_mark(*context.store, run_.plan.claims.front(), done.mark,
-                                                     context.deadline(), interrupt_);
-    if (!extended)
-      context.tell(run_.request.name, "the mark could not be extended: " + extended.error().what);
-    if (!superseded) {
-      const Claim& claim = run_.plan.claims.front();
-      const bool is_longer = extended && is_extended(*claim.once, done.mark);
-      const Duration life =
-          is_longer ? claim.once->keep : done.mark.expires_in.value_or(k_life_of_endless_mark);
-      keep_witness(context, {claim.lock, claim.once->key}, life, is_longer, context.deadline(), interrupt_);
+    const int status = run_.settings.skip_exit_code.value;
+    if (newest_ && newest_->superseded()) {
+      run_.outcome.report.reason = *newest_->superseded();
+      run_.context().explain(run_.request.name, run_.outcome.report.reason);
+      return run_.outcome.settle(Outcome::superseded, status);
     }
-    run_.outcome.settle(superseded ? Outcome::superseded : Outcome::skipped,
-                        run_.settings.skip_exit_code.value);
+    run_.context().explain(run_.request.name,
+                           "skipped: " + *run_.request.once + " was " + describe_mark(done.mark));
+    use_mark(done.mark);
+    run_.outcome.settle(Outcome::skipped, status);
   }
 
   // A start that does not get its lock at once has to store --expect itself.
@@ -89,6 +78,17 @@ class LockWait {
   }
 
  private:
+  void use_mark(const Mark& mark) {
+    const Context& context = run_.context();
+    const Claim& claim = run_.plan.claims.front();
+    const Status extended = extend_mark(*context.store, claim, mark, context.deadline(), interrupt_);
+    if (!extended)
+      context.tell(run_.request.name, "the mark could not be extended: " + extended.error().what);
+    const bool is_longer = extended && is_extended(*claim.once, mark);
+    const Duration life = is_longer ? claim.once->keep : mark.expires_in.value_or(k_life_of_endless_mark);
+    if (run_.witness) run_.witness->note_marks(life, is_longer);
+  }
+
   WaitPolicy make_policy() {
     WaitPolicy policy = wait_policy(run_.settings, run_.begun);
     run_.fallback.observe(policy);

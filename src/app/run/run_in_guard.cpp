@@ -2,7 +2,6 @@
 // What the guard of a run does once the klock process is dead. It attaches to the holds anew, because replies
 // on the inherited connections were meant for that process.
 #include "app/holds/blocking_endings.hpp"
-#include "app/moves/witness.hpp"
 #include "app/run/run.hpp"
 #include "app/run/survivors.hpp"
 #include "app/stop/unstoppable.hpp"
@@ -46,9 +45,8 @@ void mark_in_guard(Run& run, Instant deadline) {
   endings.finish();
   run.in_guard.has_succeeded = !ending.outcome().flush_error;
   run.in_guard.is_signalled = endings.is_signalled();
-  if (const Claim& claim = run.plan.claims.front(); ending.outcome().mark == HoldOutcome::Mark::added)
-    keep_witness(context, {claim.lock, claim.once->key}, claim.once->keep, true, context.deadline(),
-                 Interrupt{signals.get()});
+  if (run.witness && ending.outcome().mark == HoldOutcome::Mark::added)
+    run.witness->note_marks(run.settings.once_ttl.value, true);
 }
 
 }  // namespace
@@ -84,6 +82,8 @@ void release_in_guard(Run& run, bool started) {
   if (run.in_guard.is_signalled) endings.on_signal();
   endings.finish();
   record_in_guard(run, started);
+  if (run.witness && run.witness->is_due())
+    run.witness->keep(reopen_context(run.context()), run.context().deadline(), Interrupt{signals.get()});
 }
 
 }  // namespace klock

@@ -3,7 +3,6 @@
 #include "app/holds/blocking_endings.hpp"
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/moves/witness.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -147,9 +146,9 @@ void release_locks(Run& run, Work& work, Duration longest) {
   if (is_unrecorded && result_of(work.end) == RunResult::succeeded)
     record_late_success(run, of_name.release_begun());
   work.is_signalled = endings.is_signalled();
-  if (const Claim& claim = locks.first().claim; is_added || outcome.mark == HoldOutcome::Mark::with_release)
-    keep_witness(context, {claim.lock, claim.once->key}, claim.once->keep, true,
-                 BootClock::now() + time_to_record_work(run, work), {});
+  run.time_for_witness = time_to_record_work(run, work);
+  if (run.witness && (is_added || outcome.mark == HoldOutcome::Mark::with_release))
+    run.witness->note_marks(run.settings.once_ttl.value, true);
   if (are_all_free) run.outcome.found_free();
 }
 

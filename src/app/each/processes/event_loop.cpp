@@ -91,9 +91,15 @@ class EventLoop final : public TaskRunner {
   const std::shared_ptr<DiskFlush> disks_ =
       context_.settings.sync.value ? std::make_shared<DiskFlush>(batch_.output_place()) : nullptr;
   PipelinedHolds holds_{context_, batch_.store_access, run_.command.get()};
-  WitnessWriter witness_{context_, {batch_.names.batch(), batch_.key}};
-  Invocation invocation_{batch_, context_, run_.locks->first(),        guards_.table(), guards_.limits(),
-                         holds_, *this,    run_.plan.move_check.get(), &witness_};
+  Invocation invocation_{batch_,
+                         context_,
+                         run_.locks->first(),
+                         guards_.table(),
+                         guards_.limits(),
+                         holds_,
+                         *this,
+                         run_.plan.move_check.get(),
+                         run_.witness ? &*run_.witness : nullptr};
   Dispatcher dispatcher_{invocation_, state_};
   Workers workers_{run_, invocation_, dispatcher_, guards_};
   std::optional<Suspension> suspension_;

@@ -39,15 +39,9 @@ class InvocationGuard {
     add_marks(owed, disks);
     workers_.await_all();
     add_marks(find_new_successes(), disks);
-  }
-
-  // The thread of the holds has the other connection.
-  void keep_witness_of_marks() const {
-    const auto is_done = [this](std::size_t i) { return table_[i].state == ItemState::succeeded; };
-    if (std::ranges::none_of(rows_in_use(), is_done)) return;
-    const Context context = reopen_context(context_);
-    keep_witness(context, {batch_.names.batch(), batch_.key}, context.settings.once_ttl.value, false,
-                 context.deadline(), Interrupt{signals_.get()});
+    const auto is_marked = [this](std::size_t i) { return table_[i].state == ItemState::succeeded; };
+    if (run_.witness && std::ranges::any_of(rows_in_use(), is_marked))
+      run_.witness->note_marks(run_.settings.once_ttl.value, false);
   }
 
   void release_items() {
@@ -143,7 +137,6 @@ void plan_invocation_guard(Run& run, const Batch& batch, const WorkerGuards& wor
   };
   run.plan.command.on_klock_gone = [guard, &run, &workers](bool, Instant) {
     if (*guard) (*guard)->release_items();
-    if (*guard) (*guard)->keep_witness_of_marks();
     guard->reset();
     release_in_guard(run, workers.table().has_begun);
   };

@@ -1,19 +1,13 @@
 // SPDX-License-Identifier: MIT
 // `klock each`: a shared run of NAME, whose work is to dispatch the items (app/each).
 #include "app/each/drain.hpp"
-#include "app/each/item_marks.hpp"
 #include "app/each/processes/event_loop.hpp"
 #include "app/each/processes/invocation_guard.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/each/whole_list/preview.hpp"
-#include "app/each/whole_list/whole_list.hpp"
-#include "app/items/columns.hpp"
-#include "app/jobs/job_owner.hpp"
-#include "app/marks/emptied_output.hpp"
-#include "app/marks/other_marks.hpp"
+#include "app/gate/admission.hpp"
+#include "app/gate/checks.hpp"
 #include "app/reports/reporter.hpp"
-#include "app/run/run.hpp"
-#include "app/run/shell_command.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
 #include "flock/file_name.hpp"
@@ -25,33 +19,6 @@
 
 namespace klock {
 namespace {
-
-void plan_invocation(Plan& plan) {
-  plan.missing.reset();
-  Claim& claim = plan.claims.front();
-  claim.who.is_reader = claim.job->is_reader = false;
-  claim.job->is_invocation = true;
-  claim.connection = ConnectionUse::always_shared;
-  plan.is_invocation = true;
-}
-
-Status prepare_output_dir(const Run& run, Batch& batch) {
-  const std::optional<std::string>& directory = batch.request.output_dir;
-  if (!directory) return {};
-  KLOCK_CHECK(OutputFile::make_directory(*directory));
-  if (!records_output(run.settings)) batch.stored_directory = real_path(*directory);
-  return {};
-}
-
-// Returns false after it has reported a failure, which counts as one of --output would.
-bool prepare_disks(Run& run, Batch& batch) {
-  Status ready = run.settings.sync.value ? check_flush_allowed() : Status();
-  if (ready) ready = prepare_output_dir(run, batch);
-  if (ready) return true;
-  run.outcome.failed(ready.error(), run.context().fail(batch.request.name, ready.error()));
-  record_failed_start(run);
-  return false;
-}
 
 // A batch that was killed together with its guards has left a file for each lock, and would keep all others
 // short of room. Listing the locks removes such files.
@@ -107,13 +74,24 @@ void end_invocation(Run& run, Work& work, const Batch& batch, Reporter& reporter
 }
 
 void settle_left_items(Run& run, const InvocationState& state) {
-  if (!state.has_result()) record_refusal(run);
+  if (!state.has_result()) forget_attempt_of_root(run);
   if (run.outcome.report.exit_status == k_exit_busy)
     run.outcome.settle(Outcome::busy, run.settings.conflict_exit_code.value);
 }
 
+// Ends an invocation whose findings the gate refuses. It leaves no report, and no result but the refusal.
+void refuse_items(Run& run, Gate& gate, Work& work, Reporter& reporter, const ItemFindings& findings) {
+  gate.start().items = findings;
+  const Error refusal = gate.pass(Stage::items).error();
+  work.end.wait_status = W_EXITCODE(exit_status(refusal.kind), 0);
+  end_invocation(run, work, *gate.start().batch, reporter, std::nullopt);
+  forget_attempt_of_root(run);
+  run.outcome.failed(refusal, gate.refuse(refusal));
+}
+
 // Precondition: the invocation holds NAME.
-Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
+Status work_under_name(Run& run, Gate& gate, WorkerGuards& guards) {
+  const Batch& batch = *gate.start().batch;
   begin_invocation(run);
   guards.fork_first();
   InvocationState state;
@@ -121,7 +99,8 @@ Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
     return state.complete(invocation, batch);
   };
   Reporter reporter(run.context(), batch.names.batch(), present_report);
-  auto dispatched = dispatch_items(run, batch, guards, state);
+  auto dispatched =
+      dispatch_items(run, batch, guards, state, move_check_of(gate.start()).host_marks_to_check());
   if (!dispatched) run.locks->give_up(dispatched.error().what);
   KLOCK_TRY(end, std::move(dispatched));
   Work work{std::move(end.outcome)};
@@ -130,6 +109,10 @@ Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
   // An invocation that leaves items to others has no result.
   work.has_result = work.end.wait_status != W_EXITCODE(k_exit_busy, 0) && state.has_result();
   if (!work.has_result) static_cast<void>(run.locks->set_command_started(false));
+  if (state.findings()) {
+    refuse_items(run, gate, work, reporter, *state.findings());
+    return {};
+  }
   end_invocation(run, work, batch, reporter, present_report());
   settle_left_items(run, state);
   if (end.lacks_marks) run.outcome.settle(Outcome::error, exit_status(ErrorKind::unmarked));
@@ -139,95 +122,79 @@ Status work_under_name(Run& run, Batch& batch, WorkerGuards& guards) {
   return {};
 }
 
-Status invocation_steps(Run& run, Batch& batch) {
+Status invocation_steps(Run& run, Gate& gate) {
   const KeptConnection connection(*run.context().store);
-  KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) {
-              plan_invocation(plan);
-              plan.marks = {batch.names.batch(), batch.key};
-            }));
-  if (!can_start || !prepare_disks(run, batch)) return {};
-  run.plan.move_check = std::make_unique<MoveCheck>(run.context(), planned_work(batch, run.context()));
-  KLOCK_TRY(marks, run.context().store->marks());
-  KLOCK_TRY(of_this_host, marks->exclude_other_hosts({batch.names.batch(), batch.key}));
+  Batch& batch = *gate.start().batch;
+  if (batch.request.output_dir && !records_output(run.settings))
+    batch.stored_directory = real_path(*batch.request.output_dir);
+  prepare_admitted_run(run, gate);
   free_room_for_locks(run.context());
   KLOCK_TRY(guards, WorkerGuards::plan(run, batch));
   plan_invocation_guard(run, batch, *guards);
-  KLOCK_TRY(acquired, acquire_locks(run, {.descriptor = of_this_host.get()}));
-  if (!acquired) return {};
-  return work_under_name(run, batch, *guards);
+  if (!acquire_through_gate(run, gate, {.descriptor = gate.start().against_other_hosts.get()})) return {};
+  return work_under_name(run, gate, *guards);
 }
 
-// Monitoring must not take a batch for healthy whose list is refused every night.
-Result<ExitResult> record_refused_list(const EachRequest& request, const Context& context,
-                                       const Error& error) {
-  if (request.dry_run || request.clear || is_preview(request) || error.kind == ErrorKind::usage)
-    return Unexpected(error);
-  KLOCK_TRY(signals, SignalReader::open());
-  const RunOutcome outcome = perform_run(request, context, signals, [&](Run& run) -> Status {
-    run.outcome.failed(error, context.fail(request.name, error));
-    KLOCK_TRY(plan, make_plan(request, context));
-    plan_invocation(run.plan = std::move(plan));
-    record_failed_start(run);
-    return {};
-  });
-  return ExitResult{outcome.report.exit_status};
+// A user who may only read can look at a batch too, so of all that a take may refuse, only eviction counts.
+Status foresee_take(Gate& gate) {
+  Start& start = gate.start();
+  LockStore& store = *start.context.store;
+  if (!store.capabilities().may_lose_data) return {};
+  const Status access =
+      store.diagnostics().check_access(start.plan.claims.front(), start.context.deadline(), {});
+  if (access || access.error().kind == ErrorKind::refused) return {};
+  return access;
 }
 
-// The refusals that need no list.
-Status check_work(const EachRequest& request, const Context& context, const LockName& batch) {
-  KLOCK_CHECK(check_job_owner(context, request, batch.name, batch));
-  if (request.clear) return {};
-  if (!request.dry_run && !is_preview(request)) KLOCK_CHECK(check_standard_output(request));
-  if (request.shell_command) KLOCK_CHECK(marking_shell_command(*request.shell_command));
-  return check_earlier_number(context);
+// Reads the items' states for a dry run or a preview, and passes the stages up to Stage::held.
+Result<StoredList> read_through_gate(Gate& gate) {
+  Start& start = gate.start();
+  const KeptConnection connection(*start.context.store);
+  KLOCK_CHECK(gate.pass(Stage::store));
+  if (start.request.dry_run) KLOCK_CHECK(foresee_take(gate));
+  KLOCK_CHECK(gate.pass(Stage::held));
+  KLOCK_TRY(list, read_stored_list(*start.batch, start.context, move_check_of(start).host_marks_to_check()));
+  start.items = list.findings;
+  return list;
 }
 
-Result<ItemTexts> items_of_list(std::string_view list, const EachRequest& request) {
-  KLOCK_TRY(items, split_list(list, request.null, request.changed ? sizeof(FileState) : 0));
-  if (request.column_separator) KLOCK_CHECK(check_identities(items, *request.column_separator));
-  return items;
+// The states are of use beside a refusal too, unless the marks have not moved.
+Result<int> show_items(Gate& gate) {
+  Start& start = gate.start();
+  KLOCK_TRY(list, read_through_gate(gate));
+  if (list.findings.marked_on_host.empty()) KLOCK_CHECK(print_item_states(*start.batch, start.context, list));
+  KLOCK_CHECK(gate.pass(Stage::items));
+  return k_exit_ok;
+}
+
+Result<int> show_preview(Gate& gate) {
+  Start& start = gate.start();
+  KLOCK_TRY(list, read_through_gate(gate));
+  KLOCK_CHECK(gate.pass(Stage::items));
+  return preview_items(*start.batch, start.context, list, std::move(start.output));
 }
 
 ExitResult exit_with(int status) {
   return {status};
 }
 
-Result<ExitResult> perform_batch(Batch& batch, const Context& context) {
-  const EachRequest& request = batch.request;
-  if (request.dry_run) {
-    KLOCK_CHECK(print_item_states(batch, context));
-    return ExitResult{k_exit_ok};
+Result<ExitResult> perform_invocation(const EachRequest& request, Gate& gate) {
+  Start& start = gate.start();
+  const Context& context = start.context;
+  if (request.drain) {
+    KLOCK_TRY(names, item_names_of(request, context));
+    return drain_invocations(*request.drain, context, names.batch()).transform(exit_with);
   }
-  if (request.clear) return clear_items(batch, context).transform(exit_with);
-  if (is_preview(request)) return preview_items(batch, context).transform(exit_with);
+  // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
+  KLOCK_CHECK(gate.pass(Stage::line));
+  if (request.dry_run) return show_items(gate).transform(exit_with);
+  if (start.kind == k_clear) return clear_items(*start.batch, context).transform(exit_with);
+  if (start.kind == k_preview) return show_preview(gate).transform(exit_with);
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);
   KLOCK_TRY(signals, SignalReader::open());
-  const RunOutcome outcome =
-      perform_run(request, context, signals, [&](Run& run) { return invocation_steps(run, batch); });
+  const RunOutcome outcome = perform_run(request, context, signals, start.plan,
+                                         [&](Run& run) { return invocation_steps(run, gate); });
   return ExitResult{outcome.report.exit_status, outcome.die_of};
-}
-
-Result<ExitResult> perform_invocation(const EachRequest& request, const Context& context) {
-  KLOCK_TRY(line, ItemLine::parse(request, users_shell()));
-  if (const Capabilities& store = context.store->capabilities(); store.no_shared)
-    return failure(ErrorKind::usage,
-                   std::string("each needs a shared lock, which does not go with ") + store.name + ": " +
-                       store.no_shared,
-                   "use postgres://, redis:// or redis-sentinel:// for that");
-  KLOCK_TRY(names, ItemNames::make(context.settings.prefix.value, request.name, request.null));
-  if (request.drain) return drain_invocations(*request.drain, context, names.batch()).transform(exit_with);
-  KLOCK_CHECK(check_work(request, context, names.batch()));
-  // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
-  const auto list = read_list(STDIN_FILENO, request.null, [&] {
-    if (speaks_to_terminal(context.say))
-      context.say.tell(about(request.name, "still reading the list", {}, "no item starts before its end"));
-  });
-  auto items = list ? items_of_list(list->view(), request) : Unexpected(list.error());
-  if (!items) return record_refused_list(request, context, items.error());
-  Batch batch{request, std::move(line), std::move(names), *std::move(items)};
-  if (request.column_separator && !request.null)
-    batch.broken_rows = {list->view(), *request.column_separator};
-  return perform_batch(batch, context);
 }
 
 }  // namespace
@@ -242,8 +209,9 @@ int each(const EachRequest& request) {
     settings.once_ttl.value = k_longest_mark_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
-  const auto end = perform_invocation(request, *context);
-  if (!end) return context->fail(request.name, end.error());
+  Gate gate(request, *context);
+  const auto end = perform_invocation(request, gate);
+  if (!end) return gate.refuse(end.error());
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

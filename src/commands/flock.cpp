@@ -3,6 +3,7 @@
 #include "app/dry_run/dry_run.hpp"
 #include "app/flock/flock_command.hpp"
 #include "app/flock/flock_keeper.hpp"
+#include "app/gate/gate.hpp"
 #include "app/jobs/output_file.hpp"
 #include "app/locking/fallback.hpp"
 #include "app/locking/make_claim.hpp"
@@ -170,8 +171,11 @@ class Flock {
   }
 
   Result<ExitResult> lock_once(FlockInvocation& invocation) {
-    KLOCK_TRY(busy, invocation.lock_file());
-    if (busy) return ExitResult{*busy};
+    const auto busy = invocation.lock_file();
+    const bool has_command = !ready_;
+    if (!busy && has_command) return ExitResult{refuse_file(request_, busy.error())};
+    KLOCK_CHECK(busy);
+    if (*busy) return ExitResult{**busy};
     if (!invocation.needs_store()) {
       invocation.on_acquired();
       tell_time_to_lock(request_, begun_);
@@ -270,7 +274,7 @@ int flock_command(const FlockRequest& request) {
   signal(SIGCHLD, SIG_DFL);  // as flock(1) does, for the command too
   if (request.dry_run) return dry_run(request);
   auto file = request.fd ? FlockFile::inherit(*request.fd) : FlockFile::open(request.name);
-  if (!file) return report_failure(request.flags, request.name, file.error());
+  if (!file) return refuse_file(request, file.error());
   if (request.unlock) return unlock_file(request, *file);
   auto context = open_context(request.flags, "flock");
   if (!context) {

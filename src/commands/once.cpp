@@ -16,8 +16,9 @@ namespace {
 
 // For work without a mark of ours. Returns the status for that.
 int tell_of_other_mark(const Context& context, const LockName& lock, const Once& work) {
-  if (const Status alone = check_other_marks(context, lock, work); !alone)
-    context.tell(lock.as_typed(), alone.error().what, alone.error().hint.text);
+  Status alone = check_earlier_number(context);
+  if (alone) alone = check_other_marks(context, lock, work);
+  if (!alone) context.tell(lock.as_typed(), alone.error().what, alone.error().hint.text);
   return k_exit_no;
 }
 

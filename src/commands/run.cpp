@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 // `klock run`: takes the locks, runs the command under them, and releases them. app/run/run.hpp has the
 // steps.
-#include "app/run/run.hpp"
-
 #include "app/dry_run/dry_run.hpp"
+#include "app/gate/admission.hpp"
 #include "commands/commands.hpp"
 #include "journal/outcome_file.hpp"
 
@@ -24,17 +23,14 @@ void clear_outcome_if_killed(Run& run) {
 
 // Runs the five steps. If a step returns false, the run is over, and its outcome has
 // the reason.
-Status run_steps(Run& run) {
+Status run_steps(Run& run, Gate& gate) {
   // Plan: everything that can fail without the store fails before anything is held.
-  KLOCK_TRY(can_start, plan_run(run, [&](Plan& plan) { plan_move_check(run.request, run.context(), plan); }));
-  if (!can_start) return {};
+  if (!admit_line(run, gate)) return {};
   clear_outcome_if_killed(run);
 
   // Acquire: all locks or none. The guard is forked while the store answers.
-  KLOCK_TRY(acquired, acquire_locks(run));
-  if (!acquired) return {};
-  KLOCK_TRY(can_mark, prepare_mark(run));
-  if (!can_mark) return {};
+  if (!acquire_through_gate(run, gate)) return {};
+  if (run.request.once && run.settings.sync.value) run.flush.emplace(run.request.output);
 
   // Supervise: the guard starts the command, and stops it before a lease can run out (except with --on-lost
   // warn). This process renews the leases and passes signals on. The step returns only when everything that
@@ -74,7 +70,9 @@ int run(const RunRequest& request) {
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "run", request.key.has_value());
   if (!context) return conclude_without_settings(request, context.error());
-  const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
+  Gate gate(request, *context);
+  const RunOutcome outcome = perform_run(request, *context, *signals, gate.start().plan,
+                                         [&](Run& run) { return run_steps(run, gate); });
   context->settings_list.show();
   return conclude(outcome, context->say, context->settings.outcome_file.value);
 }

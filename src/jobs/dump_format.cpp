@@ -178,7 +178,9 @@ std::string record_for_dump(std::string_view record, const std::set<std::string>
   for (const JobLine& line : parse_job_lines(record)) {
     if (!is_printable(line.text, '\t')) continue;
     std::string text(line.text);
-    if (line.kind == JobLine::Kind::output && !with_output && !line.is_invocation)
+    // Any store gets the failed items of an invocation, but a refusal may name a path.
+    const bool is_private = line.kind == JobLine::Kind::output && (!line.is_invocation || line.is_refusal);
+    if (is_private && !with_output)
       text.erase(static_cast<std::size_t>(line.reason.data() - line.text.data()), line.reason.size());
     kept += '\n' + text;
     if (!line.is_start() || !running.contains(job_text(line.id))) continue;

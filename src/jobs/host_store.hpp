@@ -54,6 +54,7 @@ class HostStore {
   virtual Status check_account() = 0;
   // Likewise, and checks that we may write to the directory. Errors: refused.
   virtual Status check_place() = 0;
+  virtual Status foresee_place() const = 0;  // the errors of check_place(); creates nothing
   // Errors: refused, if the user has marks under an earlier number of the account.
   virtual Status check_earlier_number() const = 0;
   // False: our directory stands alone, and the requests below find nothing.

@@ -100,6 +100,18 @@ std::string output_line(const Claim& claim, std::string_view output, std::string
          (file.empty() ? "" : "\t\t" + job_field(shortened(file, k_longest_output_path)));
 }
 
+std::string failed_start_lines(const Claim& claim, int status, bool is_refusal, std::string_view why) {
+  const Event start = event_of(EventKind::acquired, claim);
+  Event end = event_of(EventKind::released, claim);
+  end.held = Milliseconds();
+  end.result = RunResult::failed;
+  end.reason = "exit " + std::to_string(status);
+  const char* const flag = is_refusal ? "F" : "";  // each of these lines ends with its flags
+  std::string lines = job_line(start) + flag + job_line(end) + flag;
+  if (!why.empty()) lines += output_line(claim, why) + flag;
+  return lines;
+}
+
 std::string shifted_lines(std::string_view lines, Milliseconds offset) {
   std::string shifted;
   for (const JobLine& line : parse_job_lines(lines))
@@ -164,7 +176,8 @@ std::optional<JobLine> parse_job_line(std::string_view text) {
       .is_named = flags.find('N') != flags.npos,
       .is_reader = flags.find('R') != flags.npos,
       .is_invocation = flags.find('B') != flags.npos,
-      .ends_late = flags.find('L') != flags.npos};
+      .ends_late = flags.find('L') != flags.npos,
+      .is_refusal = flags.find('F') != flags.npos};
 }
 
 std::vector<JobLine> parse_job_lines(std::string_view text) {

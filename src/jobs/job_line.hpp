@@ -15,6 +15,8 @@
 //   `jobs --forget --failed`               waiting, with the id "ID.dismissal"
 //   a pause, or its end                    paused, with its length or 0 in `held`, which may be empty
 //   a skip by --unless                     released, with no result, and the flag U or a fixed reason
+//   a start that fails before its work     acquired and released; all its lines have the flag F if it was
+//   refused
 #pragma once
 
 #include "lease/event.hpp"
@@ -43,6 +45,8 @@ std::string expectation_line(const Claim& claim);
 std::string dismissal_line(const Claim& claim);
 std::string joined_line(const Claim& claim, const std::string& hold_id);
 std::string output_line(const Claim& claim, std::string_view output, std::string_view file = {});
+// The lines of a start that has ended with `status` before any work. `why` may be empty.
+std::string failed_start_lines(const Claim& claim, int status, bool is_refusal, std::string_view why);
 
 // Adds `offset` to the time of each line.
 std::string shifted_lines(std::string_view lines, Milliseconds offset);
@@ -71,6 +75,7 @@ struct JobLine {
   // Only the starts and ends of one run share an `id`. `hold` is the id of the run's hold.
   std::string_view text, id, hold, output_of, reason, user, host, key, file;
   bool is_named = false, is_reader = false, is_invocation = false, ends_late = false;  // see JobRef
+  bool is_refusal = false;  // see failed_start_lines()
 
   bool is_start() const { return kind == Kind::start; }
   bool has_result() const { return result != RunResult::none; }

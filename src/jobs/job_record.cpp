@@ -153,6 +153,11 @@ JobRecord parse_job(std::string_view text) {
     record.success_place = summary.success->place;
   }
   record.dismissal_place = summary.dismissal;
+  const auto is_of_work = [](const JobLine& line) {
+    return !line.is_refusal && (line.has_result() || line.is_success());
+  };
+  record.has_only_refusals = std::ranges::any_of(lines, &JobLine::is_refusal) &&
+                             std::ranges::none_of(lines, is_of_work) && record.open.empty();
   record.is_batch = summary.invocation.has_value();
   if (summary.first) record.first_start_ms = start_in_line(lines[*summary.first]);
   if (summary.pause) {

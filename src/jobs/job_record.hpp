@@ -53,7 +53,8 @@ struct JobRecord {
   std::optional<std::int64_t> last_success_ms;
   std::optional<std::size_t> success_place;    // see JobRun::place
   std::optional<std::size_t> dismissal_place;  // of the last `jobs --forget --failed`
-  bool is_batch = false;  // an invocation of `klock each` has run, of a release after 0.6.0
+  bool is_batch = false;           // an invocation of `klock each` has run, of a release after 0.6.0
+  bool has_only_refusals = false;  // a start was refused, and no other has a result or is under way
   std::optional<std::int64_t> first_start_ms;
   // The end of the last pause, only for tidy_jobs(). nullopt: its line has no length.
   std::optional<std::int64_t> paused_until_ms = 0;

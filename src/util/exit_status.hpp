@@ -55,12 +55,23 @@ constexpr int exit_status(ErrorKind kind) {
       return k_exit_no_room;
     case ErrorKind::unmarked:
       return k_exit_unmarked;
+    case ErrorKind::no_program:
+      return k_exit_not_found;
+    case ErrorKind::bad_program:
+      return k_exit_cannot_execute;
     case ErrorKind::system:
       return k_exit_system;
     case ErrorKind::internal:
       return k_exit_internal;
   }
   return k_exit_internal;
+}
+
+// Whether a start that ends with this error before any work is a refused one.
+constexpr bool is_refusal(ErrorKind kind) {
+  const int status = exit_status(kind);
+  return status == k_exit_usage || status == k_exit_bad_input || status == k_exit_no_file ||
+         status == k_exit_no_room || status == k_exit_refused || status == k_exit_config;
 }
 
 }  // namespace klock

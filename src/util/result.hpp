@@ -26,6 +26,8 @@ enum class ErrorKind {
   no_file,      // a FILE of the line cannot be opened            66
   no_room,      // a file cannot be created or written            73
   unmarked,     // work has succeeded, but has no mark          74
+  no_program,   // the command is not found                       127
+  bad_program,  // the command cannot be executed                 126
   system,       // an operating system call failed                71
   internal      // a fault of klock itself                        70
 };
@@ -37,6 +39,7 @@ struct Error {
   std::string what;
   Hint hint = {};
   bool was_in_progress = false;  // for a first request: the server was still answering at the deadline
+  bool is_of_login = false;      // so any further request would fail too
 };
 
 template <class T>

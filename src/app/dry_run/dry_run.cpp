@@ -2,9 +2,7 @@
 #include "app/dry_run/dry_run.hpp"
 
 #include "app/dry_run/file_forecast.hpp"
-#include "app/jobs/output_file.hpp"
 #include "app/locking/lease_advice.hpp"
-#include "app/run/start_hint.hpp"
 #include "config/config_file.hpp"
 #include "config/unread_settings.hpp"
 #include "config/values/duration.hpp"
@@ -12,8 +10,6 @@
 #include "flock/flock_file.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
-
-#include <cerrno>
 
 namespace klock {
 namespace {
@@ -62,18 +58,6 @@ DryRunReport describe_plan(const RunRequest& request, const Context& context, co
   return report;
 }
 
-// If the command could not be started, says so and returns the status of a real run; otherwise returns 0.
-int forecast_start(const std::string& name, const Context& context, const Plan& plan, DryRunReport& report) {
-  const std::string& word = plan.missing ? plan.missing->program : plan.command.argv[0];
-  const int error = plan.missing ? plan.missing->error : interpreter_error(word);
-  if (error == 0) return k_exit_ok;
-  report.forecast = {Forecast::Action::fail, describe_failed_start(word, error)};
-  context.tell(name, report.forecast.reason,
-               plan.missing ? missing_program_hint(word) : failed_exec_hint(word, error));
-  if (plan.is_for_file) return k_exit_unavailable;
-  return error == ENOENT ? k_exit_not_found : k_exit_cannot_execute;
-}
-
 Forecast with_conditions(Forecast forecast, const RunRequest& request) {
   if (request.unless && forecast.action == Forecast::Action::run)
     add_reason(forecast, "the check of --unless comes first, and may skip the command");
@@ -82,36 +66,37 @@ Forecast with_conditions(Forecast forecast, const RunRequest& request) {
   return forecast;
 }
 
-using Forecaster = std::function<Result<Forecast>(const Plan&, DryRunReport&)>;
+using Forecaster = std::function<Result<Forecast>(DryRunReport&)>;
 
-Result<Forecast> forecast_job(const Context& context, const Plan& plan, DryRunReport& report,
-                              const Forecaster& forecaster) {
-  if (report.output) KLOCK_CHECK(OutputFile::check(*report.output));
-  KLOCK_TRY(forecast, forecaster(plan, report));
+Result<Forecast> forecast_job(const Start& start, DryRunReport& report, const Forecaster& forecaster) {
+  const Context& context = start.context;
+  const Plan& plan = start.plan;
+  const KeptConnection connection(*context.store);
+  KLOCK_TRY(forecast, forecaster(report));
   if (!plan.job_lock) return forecast;
   const auto job = context.store->inspect(*plan.job_lock, context.deadline(), {});
   if (!job || !job->pause || is_among(job->holders, plan.claims.front().ancestors)) return forecast;
   return Forecast{Forecast::Action::give_up, plan.job_lock->name + " is " + describe_pause(*job->pause)};
 }
 
-int show_dry_run(const RunRequest& request, const Context& context, bool is_for_file,
-                 const Forecaster& forecaster) {
-  const auto fail = [&](const Error& error) { return context.fail(request.name, error); };
-  auto plan = make_plan(request, context);
-  if (!plan) return fail(plan.error());
-  plan->is_for_file = is_for_file;
-  if (!is_for_file) plan_move_check(request, context, *plan);
-  DryRunReport report = describe_plan(request, context, *plan);
-  int status = forecast_start(request.name, context, *plan, report);
-  if (status == k_exit_ok) {
-    const KeptConnection connection(*context.store);
-    const auto forecast = forecast_job(context, *plan, report, forecaster);
-    report.forecast = forecast ? with_conditions(*forecast, request)
-                               : Forecast{Forecast::Action::fail, forecast.error().what};
-    if (!forecast) status = fail(forecast.error());
+int show_dry_run(Gate& gate, const Forecaster& forecaster) {
+  const Status passed = gate.pass(Stage::line);
+  const Start& start = gate.start();
+  const RunRequest& request = start.request;
+  const bool has_plan = !start.plan.claims.empty();
+  if (!has_plan) return gate.refuse(passed.error());
+  DryRunReport report = describe_plan(request, start.context, start.plan);
+  const Result<Forecast> forecast =
+      passed ? forecast_job(start, report, forecaster) : Unexpected(passed.error());
+  int status = k_exit_ok;
+  if (forecast) {
+    report.forecast = with_conditions(*forecast, request);
+  } else {
+    report.forecast = {Forecast::Action::fail, forecast.error().what};
+    status = gate.refuse(forecast.error());
   }
   const Status written = write_stdout(request.json ? dry_run_json(report) : dry_run_text(report));
-  return written ? status : fail(written.error());
+  return written ? status : start.context.fail(request.name, written.error());
 }
 
 Result<std::string> path_to_lock(const FlockRequest& request) {
@@ -125,25 +110,26 @@ Result<std::string> path_to_lock(const FlockRequest& request) {
 int dry_run(const RunRequest& request) {
   const auto context = open_context(request.flags, "run");
   if (!context) return report_failure(request.flags, request.name, context.error());
-  return show_dry_run(request, *context, false, [&](const Plan& plan, DryRunReport& report) {
-    return forecast_in_store(*context, plan, report);
-  });
+  Gate gate(request, *context);
+  return show_dry_run(gate, [&](DryRunReport& report) { return forecast_in_store(gate, report); });
 }
 
 int dry_run(const FlockRequest& request) {
   const auto path = path_to_lock(request);
-  if (!path) return report_failure(request.flags, request.name, path.error());
+  if (!path) return refuse_file(request, path.error());
   auto context = open_context(request.flags, "flock");
   if (!context) return report_failure(request.flags, request.name, context.error());
   context->settings.wait.value = request.wait;
   RunRequest in_store = static_cast<const RunRequest&>(request);
   in_store.name = flock_name(*path);
-  return show_dry_run(
-      in_store, *context, true, [&](const Plan& plan, DryRunReport& report) -> Result<Forecast> {
-        if (!path->empty()) return forecast_for_file(*context, plan, *path, request.fd, report);
-        report.locks.clear();
-        return Forecast{Forecast::Action::run, "the descriptor has no path, and so no lock in the store"};
-      });
+  Gate gate(in_store, *context, k_flock_run);
+  const int status = show_dry_run(gate, [&](DryRunReport& report) -> Result<Forecast> {
+    if (!path->empty()) return forecast_for_file(gate, *path, request.fd, report);
+    report.locks.clear();
+    return Forecast{Forecast::Action::run, "the descriptor has no path, and so no lock in the store"};
+  });
+  const bool cannot_run = status == k_exit_not_found || status == k_exit_cannot_execute;
+  return cannot_run ? k_exit_unavailable : status;  // as with flock(1)
 }
 
 }  // namespace klock

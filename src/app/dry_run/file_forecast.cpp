@@ -28,9 +28,10 @@ std::vector<FileLock> locks_of_callers_on(const std::string& path) {
 
 }  // namespace
 
-Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, const std::string& path,
-                                   std::optional<int> fd, DryRunReport& report) {
-  const Claim& claim = plan.claims.front();
+Result<Forecast> forecast_for_file(Gate& gate, const std::string& path, std::optional<int> fd,
+                                   DryRunReport& report) {
+  const Context& context = gate.start().context;
+  const Claim& claim = gate.start().plan.claims.front();
   LockName lock = claim.lock;
   lock.file = path;
   // With an empty store, only the file's own holders appear.
@@ -39,7 +40,7 @@ Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, con
   // With a store of this host only, the file's lock does the excluding, and the store may even fail.
   const bool is_host_only = context.store->capabilities().host_only;
   Result<Forecast> in_store = Forecast{};
-  if (!is_host_only) in_store = forecast_in_store(context, plan, report, !own.empty());
+  if (!is_host_only) in_store = forecast_in_store(gate, report, !own.empty());
   if (is_host_only || file.occupancy == Occupancy::held) report.locks.front().state = file.occupancy;
   const bool is_file_busy = is_file_in_the_way(file, claim.mode, fd);
   if (!in_store || (!is_file_busy && !is_host_only)) return in_store;

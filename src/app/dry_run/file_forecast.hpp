@@ -8,7 +8,7 @@ namespace klock {
 
 // Like forecast_in_store(), for the file with the real path `path`. `fd` is the descriptor of --fd. Reads all
 // of /proc.
-Result<Forecast> forecast_for_file(const Context& context, const Plan& plan, const std::string& path,
-                                   std::optional<int> fd, DryRunReport& report);
+Result<Forecast> forecast_for_file(Gate& gate, const std::string& path, std::optional<int> fd,
+                                   DryRunReport& report);
 
 }  // namespace klock

@@ -4,7 +4,6 @@
 #include "app/dry_run/lock_forecast.hpp"
 #include "app/locking/fallback.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/marks/other_marks.hpp"
 #include "app/marks/typed_spelling.hpp"
 #include "holder/identity.hpp"
 
@@ -44,9 +43,11 @@ void keep_only_other_hosts(LockState& state) {
 }
 
 // A run takes its locks in the order of their keys, so the first lock that it does not get decides.
-Result<Forecast> forecast_claims(const Context& context, const Plan& plan,
+Result<Forecast> forecast_claims(const Context& context, const Start& start,
                                  const std::vector<LockState>& states, const std::optional<Mark>& mark) {
-  const auto purpose = plan.is_for_file ? SelfDeadlockCheck::Purpose::flock : SelfDeadlockCheck::Purpose::run;
+  const Plan& plan = start.plan;
+  const auto purpose =
+      start.kind == k_flock_run ? SelfDeadlockCheck::Purpose::flock : SelfDeadlockCheck::Purpose::run;
   if (plan.pool) return forecast_attempt(context, plan.claims.front(), states, purpose);
   std::map<std::string, std::size_t> order;
   for (std::size_t i = 0; i < plan.claims.size(); ++i) order[plan.claims[i].lock.key] = i;
@@ -62,21 +63,22 @@ Result<Forecast> forecast_claims(const Context& context, const Plan& plan,
   return all;
 }
 
-Result<Forecast> ask_for_forecast(const Context& context, const Plan& plan, DryRunReport& report,
-                                  bool has_file) {
+// `context` is that of the gate, or of a fallback.
+Result<Forecast> ask_for_forecast(const Context& context, Gate& gate, DryRunReport& report, bool has_file) {
+  Start& start = gate.start();
+  const Plan& plan = start.plan;
   auto states = read_planned_locks(context, report);
   const bool is_hidden =
       !states && states.error().kind == ErrorKind::refused && context.store->capabilities().may_hide_locks;
   if (!is_hidden) KLOCK_CHECK(states);
   KLOCK_CHECK(check_planned_access(context, plan));
   KLOCK_TRY(mark, read_mark(context, plan.claims.front()));
-  if (mark) KLOCK_CHECK(check_mark_of_run(*mark, plan.work));
+  start.mark = mark;
   if (report.once) report.completed = mark.has_value();
-  if (report.once && !mark)
-    KLOCK_CHECK(check_other_marks(context, plan.claims.front().lock, *plan.claims.front().once));
+  KLOCK_CHECK(gate.pass(mark ? Stage::mark : Stage::held));
   if (is_hidden) return Forecast{Forecast::Action::unknown, states.error().what};
   if (has_file) keep_only_other_hosts(states->front());
-  return forecast_claims(context, plan, *states, mark);
+  return forecast_claims(context, start, *states, mark);
 }
 
 }  // namespace
@@ -88,16 +90,16 @@ std::vector<LockName> planned_locks(const Plan& plan) {
   return locks;
 }
 
-Result<Forecast> forecast_in_store(const Context& context, const Plan& plan, DryRunReport& report,
-                                   bool has_file) {
-  const Status checked = plan.move_check ? plan.move_check->run({}) : Status();
-  auto forecast = checked ? ask_for_forecast(context, plan, report, has_file) : Unexpected(checked.error());
+Result<Forecast> forecast_in_store(Gate& gate, DryRunReport& report, bool has_file) {
+  const Context& context = gate.start().context;
+  const Status checked = gate.pass(Stage::store);
+  auto forecast = checked ? ask_for_forecast(context, gate, report, has_file) : Unexpected(checked.error());
   if (forecast || !is_transient(forecast.error().kind)) return forecast;
   const Settings& settings = context.settings;
   const std::string outage = forecast.error().what + "; --if-unavailable ";
   if (settings.if_unavailable.value == IfUnavailable::wait)
     return Forecast{Forecast::Action::wait, outage + "waits for the store"};
-  if (!wants_fallback(settings) || plan.claims.front().once ||
+  if (!wants_fallback(settings) || gate.start().request.once ||
       forecast.error().kind != ErrorKind::unreachable)
     return forecast;
   if (settings.if_unavailable.value == IfUnavailable::run)
@@ -105,7 +107,7 @@ Result<Forecast> forecast_in_store(const Context& context, const Plan& plan, Dry
   // The report shows the configured store, whose states stay unknown.
   DryRunReport of_host = report;
   KLOCK_TRY(local,
-            ask_for_forecast({settings, context.say, open_host_store(context)}, plan, of_host, has_file));
+            ask_for_forecast({settings, context.say, open_host_store(context)}, gate, of_host, has_file));
   add_reason(local, outage + "takes the lock of this host alone");
   return local;
 }

@@ -7,12 +7,25 @@
 
 namespace klock {
 
+std::string mark_key_of(const EachRequest& request) {
+  return normal_word(request.once_key.value_or("done"));
+}
+
+Result<ItemNames> item_names_of(const EachRequest& request, const Context& context) {
+  if (const Capabilities& store = context.store->capabilities(); store.no_shared)
+    return failure(ErrorKind::usage,
+                   std::string("each needs a shared lock, which does not go with ") + store.name + ": " +
+                       store.no_shared,
+                   "use postgres://, redis:// or redis-sentinel:// for that");
+  return ItemNames::make(context.settings.prefix.value, request.name, request.null);
+}
+
 Batch::Batch(const EachRequest& each, ItemLine item_line, ItemNames item_names, ItemTexts list)
     : request(each),
       line(std::move(item_line)),
       names(std::move(item_names)),
       texts(std::move(list)),
-      key(normal_word(each.once_key.value_or("done"))) {
+      key(mark_key_of(each)) {
   if (!request.changed) return;
   files_.reserve(texts.size());
   for (const std::string_view item : texts) files_.push_back(cached_file_state(item));

@@ -15,6 +15,11 @@ namespace klock {
 // "'in/a.csv'", shortened if it is long, and without the secrets of a URL.
 std::string quoted_item(std::string_view item);
 
+// The key of the items' marks.
+std::string mark_key_of(const EachRequest& request);
+// Errors: usage, also if the store has no shared locks.
+Result<ItemNames> item_names_of(const EachRequest& request, const Context& context);
+
 struct Batch {
   // With --changed, looks at the file of each item, which blocks for as long as the file system does.
   Batch(const EachRequest& each, ItemLine item_line, ItemNames item_names, ItemTexts list);

@@ -105,9 +105,8 @@ void Dispatcher::ask(Request request, Then then) {
 
 void Dispatcher::read_first_marks() {
   const std::vector<Items> parts = schedule_.begin_reading_marks();
-  MarkStore* const host = invocation_.move_check ? invocation_.move_check->host_marks_to_check() : nullptr;
-  const auto read = [this, host, extends = can_extend_](const Items& items) {
-    return read_marks_at_start(batch_, context_, items, extends, host, interrupt_);
+  const auto read = [this, extends = can_extend_](const Items& items) {
+    return read_marks_at_start(batch_, context_, items, extends, invocation_.host_marks, interrupt_);
   };
   ask([parts, read] { return for_each_part(parts, read); },
       [this, parts](const auto& found) {
@@ -124,8 +123,8 @@ bool Dispatcher::on_first_marks(const Items& items, const Result<MarksAtStart>& 
   }
   if (!found->marked_on_host.empty()) {
     schedule_.on_failed_request();
-    state_.drop_result();
-    on_fatal_error(invocation_.move_check->marked_on_host(found->marked_on_host));
+    marked_on_host_ = found->marked_on_host;
+    abort();
     return false;
   }
   on_store_works();
@@ -360,15 +359,33 @@ void Dispatcher::on_store_works() {
     invocation_.tell("the store is back");
 }
 
-int Dispatcher::refuse_missing_files() const {
-  const Error error = no_listed_file(batch_);
-  state_.set_refusal(about(name_, error, {}));
-  return context_.fail(name_, error);
+std::optional<ItemFindings> Dispatcher::find_refusal() const {
+  if (!marked_on_host_.empty()) return ItemFindings{.marked_on_host = marked_on_host_};
+  // Such items go to a worker too, but start no command.
+  if (knows_no_file()) return ItemFindings{.knows_no_file = true};
+  if (has_started_) return std::nullopt;
+  if (error_)
+    return is_refusal(error_->kind) ? std::optional(ItemFindings{.store_error = error_}) : std::nullopt;
+  const ItemCounts counts = schedule_.counts();
+  if (left_.refusal)
+    return ItemFindings{.marked_elsewhere =
+                            left_.describe(batch_, context_, std::max(counts.left, left_.refused), false)};
+  return std::nullopt;
+}
+
+bool Dispatcher::knows_no_file() const {
+  const bool has_ended_early = error_ || left_.refusal || left_.pause || left_.drained_by;
+  return batch_.are_all_files_missing() && !is_list_known_ && schedule_.counts().done == 0 &&
+         !has_ended_early;
 }
 
 ExitResult Dispatcher::conclude() const {
   if (end_.asked_to_end != 0) return interruption(end_.asked_to_end);
   if (end_.stopped != StopCause::none) return interruption(SIGTERM);
+  if (auto findings = find_refusal()) {
+    state_.set_findings(*std::move(findings));
+    return {k_exit_refused};
+  }
   if (error_) return {context_.fail(name_, *error_)};
   const ItemCounts counts = schedule_.counts();
   if (left_.refusal) {
@@ -376,15 +393,13 @@ ExitResult Dispatcher::conclude() const {
     if (counts.failed_here == 0) state_.drop_result();
     return {k_exit_refused};
   }
-  if (batch_.are_all_files_missing() && !is_list_known_ && counts.done == 0 && !left_.pause &&
-      !left_.drained_by)
-    return {refuse_missing_files()};
   if (counts.left > 0 && overdue_.found()) return {overdue_.report(context_, batch_.request)};
   // -E 0 says that left items are no news. But work that was done and has no mark will be repeated.
   const bool tells = settings_.conflict_exit_code.value != k_exit_ok || context_.say.verbose() ||
                      schedule_.has_most_failures() || left_.lacks_reader || !left_.rewritten.empty();
   if (counts.left > 0 && tells) left_.tell(batch_, context_, counts.left, schedule_.has_most_failures());
-  return {counts.failed_here > 0 ? k_exit_item_failed : counts.left > 0 ? k_exit_busy : k_exit_ok};
+  if (counts.failed_here > 0) return {k_exit_item_failed};
+  return {counts.left > 0 ? k_exit_busy : k_exit_ok};
 }
 
 }  // namespace klock

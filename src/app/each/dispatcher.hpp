@@ -24,6 +24,7 @@ class Dispatcher final : public HeldItems::Listener {
   // once all commands and holds of items have ended.
   std::optional<Instant> advance();
   // Then completes Invocation::end, which has the status of klock-each(1), with 75 in place of -E.
+  // With InvocationState::findings() it prints no message, and the gate has the true status.
   void finish();
 
   void take_hold_news();              // when PipelinedHolds::fd() is readable
@@ -63,7 +64,8 @@ class Dispatcher final : public HeldItems::Listener {
   void on_failed_request(const Error& error);
   void on_error(const Error& error);
   void on_store_works();
-  int refuse_missing_files() const;
+  std::optional<ItemFindings> find_refusal() const;
+  bool knows_no_file() const;
   ExitResult conclude() const;
 
   Invocation& invocation_;
@@ -101,6 +103,7 @@ class Dispatcher final : public HeldItems::Listener {
 
   // Why the invocation ends early, in the order of precedence.
   CommandOutcome& end_ = invocation_.end;
+  std::string marked_on_host_;
   std::optional<Error> error_;
   Overdue overdue_;
   LeftItems left_;

@@ -9,7 +9,6 @@
 #include "app/each/holds/pipelined_holds.hpp"
 #include "app/each/progress_line.hpp"
 #include "app/holds/held_locks.hpp"
-#include "app/moves/move_check.hpp"
 #include "app/moves/witness.hpp"
 #include "app/run/pending_messages.hpp"
 
@@ -60,7 +59,7 @@ struct Invocation {
   ScheduleLimits limits;
   PipelinedHolds& holds;
   TaskRunner& tasks;
-  const MoveCheck* move_check = nullptr;        // once it has run
+  MarkStore* host_marks = nullptr;              // see MoveCheck::host_marks_to_check()
   WitnessWriter* witness = nullptr;             // nullptr: none is kept
   PendingMessages messages{context, SIZE_MAX};  // no item starts while there are any
   CommandOutcome end = {};                      // of the invocation, as the work of its run

@@ -72,8 +72,9 @@ std::optional<BatchReport> InvocationState::complete(BatchReport report, const B
   return report;
 }
 
-void InvocationState::set_refusal(const std::string& message) {
-  lines_ = "klock: " + message;
+void InvocationState::set_findings(ItemFindings findings) {
+  findings_ = std::move(findings);
+  drop_result();
 }
 
 std::string InvocationState::summary() {

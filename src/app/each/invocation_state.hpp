@@ -3,7 +3,7 @@
 // for the record of the job.
 #pragma once
 
-#include "app/each/batch.hpp"
+#include "app/each/item_marks.hpp"
 #include "util/threads/mutex.hpp"
 
 #include <deque>
@@ -19,8 +19,9 @@ class InvocationState {
   void add_failure(const Batch& batch, const Schedule& schedule, const std::string& store, ItemIndex item,
                    const ItemResult& result);
 
-  // For a list that is refused after the marks have been read.
-  void set_refusal(const std::string& message);
+  // For an invocation that has started no item because of `findings`. It has no result of its own.
+  void set_findings(ItemFindings findings);
+  const std::optional<ItemFindings>& findings() const { return findings_; }
 
   // For an invocation that has only left items, although its status is not 75.
   void drop_result() { has_result_ = false; }
@@ -33,7 +34,7 @@ class InvocationState {
   // "3 done now, 200 done before or by others, 1 failed, 0 left"; "" without counts.
   std::string summary();
   // The last lines about failed items that fit into a job's record, and then a line with the summary and the
-  // last failure. If no item has failed, the refusal or "".
+  // last failure. If no item has failed, "".
   std::string stored_text(const std::string& name);
 
  private:
@@ -51,6 +52,7 @@ class InvocationState {
   std::optional<ItemCounts> counts_ KLOCK_GUARDED_BY(mutex_);
   std::optional<Estimate> estimate_ KLOCK_GUARDED_BY(mutex_);
   std::deque<Failure> failures_ KLOCK_GUARDED_BY(mutex_);  // the oldest first
+  std::optional<ItemFindings> findings_;
   bool has_result_ = true;
   std::string lines_, last_failure_;
 };

@@ -52,6 +52,16 @@ RefusedItems find_refused_items(const Batch& batch, const Context& context, cons
 Result<std::string> find_marked_on_host(const Batch& batch, const Context& context, MarkStore& host,
                                         const Items& items, const ItemMarks& own, Interrupt interrupt);
 
+// What the reading of the marks, and the first take, have found against starting any item. The gate decides
+// on it.
+struct ItemFindings {
+  std::string marked_on_host = {};             // see find_marked_on_host()
+  std::optional<Error> store_error = {};       // of the first take
+  std::optional<Error> marked_elsewhere = {};  // see find_refused_items()
+  bool knows_no_file = false;     // with --changed: no listed file exists, has a mark or is running
+  bool has_pending_item = false;  // only a dry run tells
+};
+
 struct MarksAtStart {
   ItemMarks marks;
   RefusedItems refused = {};

@@ -20,6 +20,12 @@ void LeftItems::add_refused(Error error, std::size_t count) {
 
 void LeftItems::tell(const Batch& batch, const Context& context, std::size_t left,
                      bool has_most_failures) const {
+  const Error message = describe(batch, context, left, has_most_failures);
+  context.tell(batch.request.name, message.what, message.hint.text);
+}
+
+Error LeftItems::describe(const Batch& batch, const Context& context, std::size_t left,
+                          bool has_most_failures) const {
   const auto like = [](std::size_t all) {
     return all == 1 ? "" : ", like " + std::to_string(all - 1) + " more";
   };
@@ -56,10 +62,10 @@ void LeftItems::tell(const Batch& batch, const Context& context, std::size_t lef
     causes.push_back("--max-failures " + std::to_string(*batch.request.max_failures) + " is reached");
     hint = "fix what has failed, and start klock each again";
   }
-  context.tell(batch.request.name,
-               std::to_string(left) + (left == 1 ? " item is left: " : " items are left: ") +
-                   (causes.empty() ? "busy or paused" : join(causes, ", and ")),
-               hint);
+  return {ErrorKind::refused,
+          std::to_string(left) + (left == 1 ? " item is left: " : " items are left: ") +
+              (causes.empty() ? "busy or paused" : join(causes, ", and ")),
+          hint};
 }
 
 }  // namespace klock

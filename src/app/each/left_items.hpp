@@ -9,6 +9,8 @@ namespace klock {
 struct LeftItems {
   void note_end(ItemIndex item, ItemEnd end);
   void add_refused(Error error, std::size_t count);
+  // The message about `left` items, as an error of the kind `refused`.
+  Error describe(const Batch& batch, const Context& context, std::size_t left, bool has_most_failures) const;
   void tell(const Batch& batch, const Context& context, std::size_t left, bool has_most_failures) const;
 
   std::optional<std::pair<ItemIndex, ItemEnd>> first_changed;  // or missing

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_command.hpp"
 
+#include "app/gate/admission.hpp"
 #include "app/holds/blocking_endings.hpp"
 #include "app/keeper/keeper_process.hpp"
-#include "app/run/run.hpp"
 #include "util/files/descriptors.hpp"
 
 #include <unistd.h>
@@ -59,9 +59,8 @@ void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
   release_in_background(lock, work.end, run.settings);
 }
 
-Status flock_steps(Run& run, FlockInvocation& invocation) {
-  KLOCK_TRY(can_start, plan_run(run));
-  if (!can_start) return {};
+Status flock_steps(Run& run, Gate& gate, FlockInvocation& invocation) {
+  if (!admit_line(run, gate)) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
   run.plan.claims.front().changes_mode = invocation.changes_mode();
   run.plan.command.kept_fds = {invocation.fd(), invocation.open_probe()};
@@ -80,8 +79,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
                                .descriptor = invocation.fd(),
                                .adjust_policy = [&](WaitPolicy& policy) { invocation.fit(policy); },
                                .on_busy = [&](const Busy& busy) { invocation.on_busy(busy); }};
-  KLOCK_TRY(acquired, acquire_locks(run, options));
-  if (!acquired) return {};
+  if (!acquire_through_gate(run, gate, options)) return {};
   invocation.on_acquired();
   invocation.tell_time();
   run.locks->first().lease.gap.reset();  // the file's lock excludes all users
@@ -99,9 +97,10 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
 
 RunOutcome run_flock_command(FlockInvocation& invocation, const Context& context, SignalReader& signals) {
   const RunRequest request = invocation.store_request();
+  Gate gate(request, context, k_flock_run);
   return perform_run(
-      request, context, signals, [&](Run& run) { return flock_steps(run, invocation); },
-      invocation.is_host_only());
+      request, context, signals, gate.start().plan,
+      [&](Run& run) { return flock_steps(run, gate, invocation); }, invocation.is_host_only());
 }
 
 }  // namespace klock

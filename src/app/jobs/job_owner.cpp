@@ -16,11 +16,12 @@
 namespace klock {
 namespace {
 
-// A pause and a wait in vain are in a record too, but have done no work. An invocation that has
+// A pause, a refusal and a wait in vain are in a record too, but have done no work. An invocation that has
 // left items has no result, only a report.
 bool has_worked_on(const Context& context, const std::string& job, const LockName& lock) {
   const JobRecord record = JobWriter(context).read(job).value_or(JobRecord());
-  if (!record.ended.empty() || !record.open.empty() || record.last_success_ms) return true;
+  const bool has_result = !record.ended.empty() && !record.has_only_refusals;
+  if (has_result || !record.open.empty() || record.last_success_ms) return true;
   if (!record.is_batch) return false;
   const auto reports = context.store->facets().reports->read_reports(
       {{lock, k_report_without_failures}, {lock, k_report_with_failures}}, context.deadline(), {});

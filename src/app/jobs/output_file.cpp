@@ -22,6 +22,11 @@ namespace {
 // Far more than is stored, as one line of a progress bar can be very long.
 constexpr off_t k_output_tail = off_t{1} << 20;
 
+Unexpected<Error> directory_failure(const std::string& path, int error) {
+  return failure(ErrorKind::no_room, "cannot create " + path + ": " + std::strerror(error),
+                 "no item starts without the directory of --output-dir");
+}
+
 Unexpected<Error> output_failure(const std::string& path, int error) {
   return failure(ErrorKind::no_room, "cannot open " + path + ": " + std::strerror(error),
                  "the command does not start without the file of --output");
@@ -80,9 +85,18 @@ Status OutputFile::make_directory(const std::string& path) {
   for (std::size_t slash = whole.find('/', 1); slash != whole.npos; slash = whole.find('/', slash + 1))
     if (mkdir(whole.substr(0, slash).c_str(), 0777) != 0 && errno != EEXIST && error == 0) error = errno;
   if (access(whole.c_str(), F_OK) == 0) return {};
-  return failure(ErrorKind::no_room,
-                 "cannot create " + path + ": " + std::strerror(error != 0 ? error : errno),
-                 "no item starts without the directory of --output-dir");
+  return directory_failure(path, error != 0 ? error : errno);
+}
+
+Status OutputFile::check_directory(const std::string& path) {
+  if (access(path.c_str(), F_OK) == 0) return {};
+  std::string above = path;
+  while (errno == ENOENT && !above.empty()) {
+    const std::size_t end_of_name = above.find_last_not_of('/');
+    above.resize(above.rfind('/', end_of_name) + 1);
+    if (access((above + '.').c_str(), W_OK | X_OK) == 0) return {};
+  }
+  return directory_failure(path, errno);
 }
 
 void OutputFile::begin() {

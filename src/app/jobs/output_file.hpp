@@ -20,6 +20,7 @@ class OutputFile {
   static Status check(const std::string& path);
   // Creates the directory `path` and its missing parents, as `mkdir -p` does. Errors: no_room.
   static Status make_directory(const std::string& path);
+  static Status check_directory(const std::string& path);  // foresees those errors, and creates nothing
 
   int fd() const { return writer_.get(); }  // above 2 and close-on-exec, or -1
 

@@ -47,7 +47,6 @@ Status check_earlier_number(const Context& context) {
 }
 
 Status check_other_marks(const Context& context, const LockName& lock, const Once& once) {
-  KLOCK_CHECK(check_earlier_number(context));
   const auto marks = read_other_marks(context, lock.as_typed(), mark_names(lock, once));
   if (marks.empty()) return {};
   return Unexpected(marked_elsewhere(once.typed, marks.front()));

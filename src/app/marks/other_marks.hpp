@@ -23,7 +23,7 @@ Error marked_elsewhere(const std::string& work, const OtherMarks& place);
 // For the work of --once. Errors: refused, from marked_elsewhere().
 Status check_other_marks(const Context& context, const LockName& lock, const Once& once);
 
-// See HostStore::check_earlier_number(). check_other_marks() includes it.
+// See HostStore::check_earlier_number().
 Status check_earlier_number(const Context& context);
 
 }  // namespace klock

@@ -14,48 +14,22 @@ namespace {
 
 constexpr std::size_t k_most_named_jobs = 20;
 
-// Whether the server would start `job` without ever having heard of it. It may have only its pause, from
-// root.
+// Whether the server would start `job`, and has heard of it at most by refusals. It may have only its pause,
+// from root.
 Result<bool> is_unknown_job(const Context& context, const std::string& job, const LockName& paused,
                             Interrupt interrupt) {
   KLOCK_TRY(stored, context.store->facets().jobs->read_jobs(job, context.deadline(), interrupt));
-  if (!stored.records.empty()) return false;
+  for (const auto& [name, text] : stored.records) {
+    const JobRecord record = parse_job(text);
+    const bool was_paused = record.paused_until_ms != 0;
+    if (!record.has_only_refusals || was_paused) return false;
+  }
   MarkStore* const marks = context.store->facets().marks;
   KLOCK_TRY(pause, marks ? read_pause(*marks, paused, context.deadline())
                          : context.store->inspect(paused, context.deadline(), interrupt)
                                .transform([](const LockState& state) { return state.pause; }));
   return !pause;
 }
-
-class CheckedAcquisition final : public Acquisition {
- public:
-  CheckedAcquisition(MoveCheck& check, LockStore& store, std::unique_ptr<Acquisition> inner)
-      : move_check_(check), store_(store), inner_(std::move(inner)) {}
-
-  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
-    if (is_checked_) return inner_->attempt(enqueue, deadline, interrupt);
-    const Duration time = deadline - BootClock::now();
-    const KeptConnection connection(store_);
-    const Status checked = move_check_.run(interrupt);
-    if (is_raised(interrupt)) return Interrupted{};
-    KLOCK_CHECK(checked);
-    is_checked_ = true;
-    return inner_->attempt(enqueue, BootClock::now() + time, interrupt);
-  }
-  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
-    return inner_->wait_for_change(until, interrupt);
-  }
-  void cancel(const WaitEnd& end, Instant deadline) override {
-    if (is_checked_) inner_->cancel(end, deadline);
-  }
-  std::unique_ptr<Hold> take_hold() override { return inner_->take_hold(); }
-
- private:
-  MoveCheck& move_check_;
-  LockStore& store_;
-  const std::unique_ptr<Acquisition> inner_;
-  bool is_checked_ = false;
-};
 
 // The batch of which `name` is an item, or else `name`.
 std::string job_of_mark(const std::string& name, const std::set<std::string>& batches) {
@@ -85,7 +59,7 @@ Status add_unmoved_jobs(const Context& context, const std::vector<MarkOfLock>& m
 }  // namespace
 
 MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(context), work_(std::move(work)) {
-  if (context.store->capabilities().host_only) {
+  if (!is_on_server_) {
     const HostStore* const host = context.store->facets().host;
     if (work_.key && host != nullptr && !context.settings.url_text.given()) memo_ = host->memo(work_.lock);
     if (memo_ && memo_->key != work_.key) memo_.reset();
@@ -107,11 +81,10 @@ MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(contex
 
 // --key goes with only one name.
 std::string MoveCheck::moving_command(const LockName& lock) const {
-  const std::string own = lock_arguments(work_.request.name, work_.request.key);
-  const std::string names = !work_.job_lock              ? own
-                            : !work_.request.key         ? own + ' ' + shell_word(work_.job)
-                            : lock.key == work_.lock.key ? own
-                                                         : lock_arguments(work_.job);
+  const LockRequest& request = work_.request;
+  std::string names = lock_arguments(request.name, request.key);
+  if (work_.job_lock && !request.key) names += ' ' + shell_word(work_.job);
+  if (work_.job_lock && request.key && lock.key != work_.lock.key) names = lock_arguments(work_.job);
   return host_->command("dump", names) + " | " + context_.command("restore");
 }
 
@@ -121,69 +94,79 @@ Error MoveCheck::marked_on_host(const std::string& work) const {
           "take the marks along: " + moving_command(work_.lock) + clearing_hint()};
 }
 
-Result<std::optional<Error>> MoveCheck::if_pending(Error refusal, Interrupt interrupt) const {
-  KLOCK_TRY(is_pending, work_.key ? work_.is_pending(interrupt) : true);
-  return is_pending ? std::optional(std::move(refusal)) : std::nullopt;
+Status MoveCheck::unless_denied(const Error& error) {
+  is_denied_ = error.kind == ErrorKind::refused;
+  return is_denied_ ? Status() : Unexpected(error);
 }
 
-Result<std::optional<Error>> MoveCheck::check_marks(Interrupt interrupt) {
-  const MarkName work{work_.lock, *work_.key};
-  const std::string id = memo_ ? memo_->witness : "";
-  std::vector<MarkName> names{Waiver{work}.as_mark(), Witness{work}.as_mark()};
-  if (memo_) names.push_back(Witness{work, id}.as_further_mark());
-  KLOCK_TRY(marks, context_.store->marks());
-  KLOCK_TRY(found, marks->read_marks(names, context_.deadline(), interrupt));
-  if (found[0]) return std::nullopt;
-  is_left_to_batch_ = may_be_marked_ && work_.is_batch && found[1];
-  if (may_be_marked_ && !is_left_to_batch_) {
-    KLOCK_TRY(marked, work_.find_marked_on_host(*host_, interrupt));
-    if (!marked.empty()) return marked_on_host(marked);
-  }
-  if (!memo_ || (found[1] && Witness::id_in(found[1]->note) == id) || found[2]) return std::nullopt;
-  return if_pending({ErrorKind::config,
-                     "this server has lost the marks that this host has seen there, as after FLUSHDB or a "
-                     "restart without persistence",
-                     "restore a dump with '" + context_.command("restore") + "'" + clearing_hint()},
-                    interrupt);
+Status MoveCheck::refuse_if_pending(Error refusal, Interrupt interrupt) {
+  const Result<bool> is_pending = work_.key ? work_.is_pending(interrupt) : true;
+  if (!is_pending) return unless_denied(is_pending.error());
+  return *is_pending ? Unexpected(std::move(refusal)) : Status();
 }
 
-Result<std::optional<Error>> MoveCheck::find_refusal(Interrupt interrupt) {
-  if (context_.store->capabilities().host_only)
-    return if_pending({ErrorKind::config,
-                       "this host has marked work of this name on " + escape_text(memo_->store) +
-                           ", but this line has no URL",
-                       "set that URL, or for this host use --url local:" + clearing_hint()},
-                      interrupt);
+Status MoveCheck::check_unmoved_pause(Interrupt interrupt) {
   for (const auto& [lock, pause] : paused_) {
     const auto is_unknown = is_unknown_job(context_, work_.job, lock, interrupt);
     if (!is_unknown && is_unknown.error().kind != ErrorKind::refused) KLOCK_CHECK(is_unknown);
     if (!is_unknown.value_or(false)) continue;
-    return if_pending({ErrorKind::refused,
-                       "this server does not know the job, and in the default store of this host it is " +
-                           describe_pause(pause),
-                       std::string(pause.binds_all_users ? "as root, " : "") +
-                           "take the pause along: " + moving_command(lock) + "; or end it: " +
-                           host_->command("resume", arguments_for_lock(context_, lock.name, lock.key))},
-                      interrupt);
+    return refuse_if_pending(
+        {ErrorKind::refused,
+         "this server does not know the job, and in the default store of this host it is " +
+             describe_pause(pause),
+         std::string(pause.binds_all_users ? "as root, " : "") +
+             "take the pause along: " + moving_command(lock) +
+             "; or end it: " + host_->command("resume", arguments_for_lock(context_, lock.name, lock.key))},
+        interrupt);
   }
-  if (!memo_ && !may_be_marked_) return std::nullopt;
-  return check_marks(interrupt);
+  return {};
 }
 
-// A refused login shows again when the lock is asked for.
-Status MoveCheck::run(Interrupt interrupt) {
-  if (!is_needed()) return {};
-  auto refusal = find_refusal(interrupt);
-  if (!refusal && refusal.error().kind == ErrorKind::refused) return {};
-  KLOCK_CHECK(refusal);
-  has_refused_ = refusal->has_value();
-  return has_refused_ ? Unexpected(**std::move(refusal)) : Status();
+Result<MoveCheck::ServerRecords> MoveCheck::read_records(Interrupt interrupt) const {
+  const MarkName work{work_.lock, *work_.key};
+  const Witness seen{work, memo_ ? memo_->witness : ""};
+  enum : std::size_t { waiver, witness, further_witness };
+  std::vector<MarkName> names{Waiver{work}.as_mark(), seen.as_mark()};
+  if (memo_) names.push_back(seen.as_further_mark());
+  KLOCK_TRY(marks, context_.store->marks());
+  KLOCK_TRY(found, marks->read_marks(names, context_.deadline(), interrupt));
+  const bool is_same = found[witness] && Witness::id_in(found[witness]->note) == seen.id;
+  return ServerRecords{.has_waiver = found[waiver].has_value(),
+                       .has_witness = found[witness].has_value(),
+                       .has_witness_of_memo = memo_ && (is_same || found[further_witness])};
 }
 
-std::unique_ptr<Acquisition> after_move_check(MoveCheck& check, LockStore& store,
-                                              std::unique_ptr<Acquisition> inner) {
-  if (!check.is_needed()) return inner;
-  return std::make_unique<CheckedAcquisition>(check, store, std::move(inner));
+Status MoveCheck::check_lost_marks(Interrupt interrupt) {
+  if (!is_on_server_ || is_denied_ || (!memo_ && !may_be_marked_)) return {};
+  const auto records = read_records(interrupt);
+  if (!records) return unless_denied(records.error());
+  records_ = *records;
+  if (!memo_ || records_.has_waiver || records_.has_witness_of_memo) return {};
+  return refuse_if_pending(
+      {ErrorKind::config,
+       "this server has lost the marks that this host has seen there, as after FLUSHDB or a "
+       "restart without persistence",
+       "restore a dump with '" + context_.command("restore") + "'" + clearing_hint() +
+           "; if this job's work may always be repeated, add --allow-eviction"},
+      interrupt);
+}
+
+Status MoveCheck::check_unmoved_marks(Interrupt interrupt) {
+  if (!may_be_marked_ || is_denied_ || records_.has_waiver) return {};
+  is_left_to_batch_ = work_.is_batch && records_.has_witness;
+  if (is_left_to_batch_) return {};
+  const auto marked = work_.find_marked_on_host(*host_, interrupt);
+  if (!marked) return unless_denied(marked.error());
+  return marked->empty() ? Status() : Unexpected(marked_on_host(*marked));
+}
+
+Status MoveCheck::check_missing_url(Interrupt interrupt) {
+  if (is_on_server_ || !memo_) return {};
+  return refuse_if_pending({ErrorKind::config,
+                            "this host has marked work of this name on " + escape_text(memo_->store) +
+                                ", but this line has no URL",
+                            "set that URL, or for this host use --url local:" + clearing_hint()},
+                           interrupt);
 }
 
 std::optional<Finding> examine_move(const Context& context) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Refuses work that would be repeated, or started despite its pause, because the store has changed. "WHAT
-// KLOCK REFUSES" in klock-dump(1) has the rules, and witness.hpp the records.
+// The checks of the gate (app/gate) against work that would be repeated, or started despite its pause,
+// because the store has changed. witness.hpp has the records.
 #pragma once
 
 #include "app/context.hpp"
@@ -29,16 +29,19 @@ class MoveCheck {
   // Looks only at this host. That takes three system calls for work without a key and without --job.
   MoveCheck(const Context& context, PlannedWork work);
 
-  // False: run() would succeed without a request.
+  // False: all checks would succeed without a request.
   bool is_needed() const { return !paused_.empty() || memo_ || may_be_marked_; }
-  // Writes nothing, and leaves out what this user may not read. Errors: refused and config, which
-  // has_refused() then tells; the store's.
-  Status run(Interrupt interrupt);
-  bool has_refused() const { return has_refused_; }
+
+  // Each writes nothing, and passes work that is done. Errors: the store's, and its refusal. If the store
+  // denies us a read, this check and the later ones pass, as the take shows a refused login again.
+  Status check_unmoved_pause(Interrupt interrupt);  // refused
+  Status check_lost_marks(Interrupt interrupt);     // config
+  Status check_unmoved_marks(Interrupt interrupt);  // refused; call it after check_lost_marks()
+  Status check_missing_url(Interrupt interrupt);    // config
 
   // Reading all marks twice would slow each invocation down after a move. So once the server has a witness,
-  // run() leaves the look at the default store to the batch. This is that store then, and otherwise
-  // nullptr.
+  // check_unmoved_marks() leaves the look at the default store to the batch. This is that store then, and
+  // otherwise nullptr.
   MarkStore* host_marks_to_check() const {
     return is_left_to_batch_ ? host_->store->facets().marks : nullptr;
   }
@@ -46,26 +49,30 @@ class MoveCheck {
   Error marked_on_host(const std::string& work) const;
 
  private:
-  Result<std::optional<Error>> find_refusal(Interrupt interrupt);
-  Result<std::optional<Error>> check_marks(Interrupt interrupt);
-  Result<std::optional<Error>> if_pending(Error refusal, Interrupt interrupt) const;
+  // What the server has beside the marks of the work.
+  struct ServerRecords {
+    bool has_waiver = false;
+    bool has_witness = false;
+    bool has_witness_of_memo = false;
+  };
+
+  Result<ServerRecords> read_records(Interrupt interrupt) const;
+  Status unless_denied(const Error& error);
+  Status refuse_if_pending(Error refusal, Interrupt interrupt);
   std::string moving_command(const LockName& lock) const;
   std::string clearing_hint() const { return "; or, to do the work again: " + work_.clear_command; }
 
   const Context& context_;
   const PlannedWork work_;
+  const bool is_on_server_ = !context_.store->capabilities().host_only;
   std::optional<Context> host_;                     // the default store, once it is needed
   std::vector<std::pair<LockName, Pause>> paused_;  // there
   std::optional<Memo> memo_;                        // if it may lead to a refusal
   bool may_be_marked_ = false;                      // in the default store
+  ServerRecords records_;                           // as check_lost_marks() has read them
   bool is_left_to_batch_ = false;
-  bool has_refused_ = false;
+  bool is_denied_ = false;
 };
-
-// Wraps `inner`, so that its first attempt follows a successful MoveCheck::run(). A wait for the store thus
-// covers the check too.
-std::unique_ptr<Acquisition> after_move_check(MoveCheck& check, LockStore& store,
-                                              std::unique_ptr<Acquisition> inner);
 
 // For the doctor, on a server: names the jobs that a MoveCheck would refuse because of the default store.
 // Reads all marks of that store. nullopt: there are none, or that cannot be told.

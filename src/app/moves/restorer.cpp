@@ -28,11 +28,15 @@ bool is_of_later_file(const Mark& dumped, const BriefMark& stored) {
          dumped.note != stored.note;
 }
 
-// A record of only pauses does not mean that the store knows the job.
+// A record of only pauses or refusals does not mean that its store knows the job.
+bool knows_job(const JobRecord& record) {
+  return record.first_start_ms && !record.has_only_refusals;
+}
+
 bool wins_over(const std::string& dumped, const std::string& stored) {
   const JobRecord ours = parse_job(dumped), theirs = parse_job(stored);
-  if (!ours.first_start_ms) return stored.empty();
-  return !theirs.first_start_ms || ours.changed_ms > theirs.changed_ms;
+  if (!knows_job(ours)) return stored.empty();
+  return !knows_job(theirs) || ours.changed_ms > theirs.changed_ms;
 }
 
 // Whether `state` has that hold, from an earlier restore or because the dump is of this store.

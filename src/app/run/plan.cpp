@@ -2,9 +2,7 @@
 #include "app/run/plan.hpp"
 
 #include "app/context.hpp"
-#include "app/jobs/job_owner.hpp"
 #include "app/locking/make_claim.hpp"
-#include "app/marks/emptied_output.hpp"
 #include "app/marks/typed_spelling.hpp"
 #include "app/nesting/deferred_release.hpp"
 #include "app/run/setsid_command.hpp"
@@ -76,38 +74,18 @@ ProcessInfo describe_holder_of(const Plan& plan, const RunRequest& request, cons
   const std::vector<std::string>& argv = plan.command.argv;
   // An invocation of `klock each` takes its lock even without a program, and the word in its place may be a
   // secret.
-  ProcessInfo who =
-      describe_self(plan.missing ? "klock" : std::string(base_name(argv[0])), settings.message.value);
+  ProcessInfo who = describe_self(plan.missing || argv.empty() ? "klock" : std::string(base_name(argv[0])),
+                                  settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(argv);
   who.is_reader = request.mode == Mode::shared;
   return who;
 }
 
-// Sets Claim::job of the first claim, and Plan::job_lock.
-Status plan_record(const RunRequest& request, const Settings& settings, Plan& plan) {
-  const LockName& lock = plan.claims.front().lock;
-  JobRef& record = plan.claims.front().job.emplace(
-      JobRef{.name = request.job.value_or(lock.name),
-             .is_named = request.job.has_value(),
-             .is_reader = request.mode == Mode::shared && !request.job && !request.expect,
-             .time_to_record = settings.store_timeout.value});
-  if (request.expect) record.expect = std::chrono::ceil<Milliseconds>(*request.expect);
-  if (request.job && settings.prefix.value + record.name != lock.key) {
-    KLOCK_TRY(job_lock, make_lock_name(settings.prefix.value, record.name, {}));
-    plan.job_lock = std::move(job_lock);
-  }
-  return {};
-}
-
-// Sets Plan::work and Plan::note, and refuses work that its mark would not protect.
-Status plan_once(const RunRequest& request, const Context& context, Plan& plan) {
-  if (!request.once) return {};
+void plan_once(const RunRequest& request, Plan& plan) {
   const Claim& claim = plan.claims.front();
   plan.marks = {claim.lock, claim.once->key};
   plan.work = work_of_run(request, claim.job->name);
   if (request.job) plan.note = {.job = plan.work.job, .work = plan.work.work, .argv = plan.work.argv};
-  if (!request.dry_run) KLOCK_CHECK(check_standard_output(request));
-  return check_job_owner(context, request, claim.job->name, claim.lock, claim.once);
 }
 
 // The statistics count a run once in each group, so only the run's first lock of a group has a result.
@@ -155,7 +133,23 @@ std::optional<Plan::Missing> find_command(CommandOptions& command) {
   return missing;
 }
 
-void plan_move_check(const RunRequest& request, const Context& context, Plan& plan) {
+JobRef job_of(const RunRequest& request, const LockName& lock, const Settings& settings) {
+  JobRef job{.name = request.job.value_or(lock.name),
+             .is_named = request.job.has_value(),
+             .is_reader = request.mode == Mode::shared && !request.job && !request.expect,
+             .time_to_record = settings.store_timeout.value};
+  if (request.expect) job.expect = std::chrono::ceil<Milliseconds>(*request.expect);
+  return job;
+}
+
+Result<std::optional<LockName>> lock_of_named_job(const JobRef& job, const LockName& lock,
+                                                  const Settings& settings) {
+  if (!job.is_named || settings.prefix.value + job.name == lock.key) return std::nullopt;
+  KLOCK_TRY(own, make_lock_name(settings.prefix.value, job.name, {}));
+  return std::optional(std::move(own));
+}
+
+PlannedWork planned_work(const RunRequest& request, const Context& context, const Plan& plan) {
   const Claim& claim = plan.claims.front();
   PlannedWork work{request, claim.lock, plan.job_lock, claim.job->name};
   if (claim.once) {
@@ -178,7 +172,7 @@ void plan_move_check(const RunRequest& request, const Context& context, Plan& pl
       return mark_in(context).transform([&](const auto& mark) { return mark ? "" : key; });
     };
   }
-  plan.move_check = std::make_unique<MoveCheck>(context, std::move(work));
+  return work;
 }
 
 Result<Plan> make_plan(const RunRequest& request, const Context& context) {
@@ -198,9 +192,12 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   plan.missing = find(plan.command.argv, plan.command.program);
   if (!plan.missing) plan.missing = find(plan.command.check, plan.command.check_program);
   set_holder(describe_holder_of(plan, request, settings), plan.claims);
-  KLOCK_CHECK(plan_record(request, settings, plan));
-  KLOCK_CHECK(plan_once(request, context, plan));
-  plan.claims.front().who.replaceable = request.replace;
+  Claim& first = plan.claims.front();
+  first.job = job_of(request, first.lock, settings);
+  first.who.replaceable = request.replace;
+  KLOCK_TRY(job_lock, lock_of_named_job(*first.job, first.lock, settings));
+  plan.job_lock = std::move(job_lock);
+  if (request.once) plan_once(request, plan);
   wait_for_setsid(plan.command);
   return plan;
 }

@@ -28,25 +28,29 @@ struct Plan {
 
   std::vector<Claim> claims;         // the claim for NAME, then those of --also
   std::unique_ptr<Pool> pool;        // with --one-of. Once an item is held, the first claim is for that item
-  CommandOptions command;            // plan_run() adds the signal state and the guard's callbacks
+  CommandOptions command;            // prepare_run() adds the signal state and the guard's callbacks
   int output_fd = -1;                // for GuardedCommand::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
   std::optional<MarkName> marks;     // the name and key of --once, or of a batch
   WantedWork work;                   // of --once
   MarkNote note;                     // for its mark
-  std::unique_ptr<MoveCheck> move_check;  // except for `klock flock`; see plan_move_check()
-  std::optional<Missing> missing;         // if set, no lock is acquired
+  std::optional<Missing> missing;    // if set, no lock is acquired
   // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
   std::function<bool(const ProcessFacts&)> keeps_lock;
   bool is_invocation = false;  // of `klock each`, so a guard that still lives has another command
-  bool is_for_file = false;    // set by the dry run of `klock flock`
 };
 
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
-// Sets Plan::move_check for `klock run`. Blocks for as long as the state directory does.
-void plan_move_check(const RunRequest& request, const Context& context, Plan& plan);
+// The parts of make_plan() that say under which job the run of `lock` is recorded, and which lock has the
+// pause of that job, if not `lock`. Errors: usage.
+JobRef job_of(const RunRequest& request, const LockName& lock, const Settings& settings);
+Result<std::optional<LockName>> lock_of_named_job(const JobRef& job, const LockName& lock,
+                                                  const Settings& settings);
+
+// The run of `plan` for a MoveCheck.
+PlannedWork planned_work(const RunRequest& request, const Context& context, const Plan& plan);
 
 // These two are the parts of make_plan() that concern the command. The second sets CommandOptions::program
 // if that is empty, which blocks for as long as the file system does.

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run.hpp"
 
-#include "app/run/start_hint.hpp"
 #include "app/stop/unstoppable.hpp"
 #include "jobs/host_store.hpp"
-#include "util/text/join.hpp"
 
 namespace klock {
 namespace {
@@ -15,25 +13,6 @@ void warn_of_lost_record(const Run& run) {
   if (const Status place = run.request.expect ? host->check_place() : host->check_account(); !place)
     run.warn(
         Warning{"warning: klock jobs may miss this run: " + place.error().what, place.error().hint.text});
-}
-
-// Reports why the command cannot start, if that is so.
-bool prepare_start(Run& run) {
-  if (const auto& missing = run.plan.missing) {
-    std::vector<std::string> hints{mistaken_name_hint(run.request.name),
-                                   missing_program_hint(missing->program), "nothing was acquired"};
-    std::erase(hints, "");
-    run.outcome.cannot_run(missing->program, missing->error, join(hints, "; "), run.teller(run.request.name));
-    return false;
-  }
-  if (!run.request.output) return true;
-  auto output = OutputFile::open(*run.request.output);
-  if (!output) {
-    run.outcome.failed(output.error(), run.context().fail(run.request.name, output.error()));
-    return false;
-  }
-  run.output = *std::move(output);
-  return true;
 }
 
 }  // namespace
@@ -52,9 +31,9 @@ bool Run::warn(const std::optional<Warning>& warning) const {
   return warning.has_value();
 }
 
-RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
+RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals, Plan& plan,
                        const std::function<Status(Run&)>& steps, bool is_display_only) {
-  Run run{request, context.settings, signals, FallbackPolicy(context, is_display_only)};
+  Run run{request, context.settings, signals, plan, FallbackPolicy(context, is_display_only)};
   const Status ended = steps(run);
   run.command.reset();
   if (run.witness) run.witness->keep(context, BootClock::now() + run.time_for_witness, {});
@@ -66,22 +45,14 @@ RunOutcome perform_run(const RunRequest& request, const Context& context, Signal
   return std::move(run.outcome);
 }
 
-Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust) {
-  KLOCK_TRY(plan, make_plan(run.request, run.context()));
-  run.plan = std::move(plan);
-  if (adjust) adjust(run.plan);
+void prepare_run(Run& run) {
   warn_of_lost_record(run);
-  if (!prepare_start(run)) {
-    record_failed_start(run);
-    return false;
-  }
   if (run.plan.marks && !run.context().store->capabilities().host_only) run.witness.emplace(*run.plan.marks);
   CommandOptions& command = run.plan.command;
   run.plan.output_fd = run.output.fd();
   command.original_mask = run.signals.original_mask();
   command.ignore_chld = run.signals.chld_was_ignored();
   plan_guard(run);
-  return true;
 }
 
 void report_work(Run& run, const Work& work) {

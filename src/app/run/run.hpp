@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The steps of a run, which `klock run` (commands/run.cpp), `klock flock` (app/flock/flock_command.cpp) and
 // `klock each` (app/each) put together. They are for the main thread, and each takes the Run as the step
-// before has left it.
+// before has left it. Between them stand the checks of the gate (app/gate/admission.hpp).
 #pragma once
 
 #include "app/jobs/output_file.hpp"
@@ -25,15 +25,15 @@ struct Run {
   const RunRequest& request;
   const Settings& settings;
   SignalReader& signals;
+  Plan& plan;  // the gate fills it in
   FallbackPolicy fallback;
   RunOutcome outcome{request.name};
   const Instant begun = BootClock::now();
-  Plan plan = {};
   std::optional<LockSet> locks = {};
   std::uint64_t fence = 0;  // for the command; see fence_for_command()
   Fd shown_variables = {};  // lets a nested klock that has lost its environment find the hold
   OutputFile output = {};
-  std::optional<DiskFlush> flush = {};  // see prepare_mark()
+  std::optional<DiskFlush> flush = {};  // of --once; set once the lock is held
   // Only for marks on a server. perform_run() and release_in_guard() end with WitnessWriter::keep().
   std::optional<WitnessWriter> witness = {};
   Duration time_for_witness = settings.store_timeout.value;
@@ -62,30 +62,32 @@ struct Run {
 
 // Makes a Run, calls `steps` with it, and reports the error if they fail. The guard has ended on return. With
 // `is_display_only` another lock does the excluding, so the run goes on even if the store is busy or fails.
-RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
+RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals, Plan& plan,
                        const std::function<Status(Run&)>& steps, bool is_display_only = false);
 
-// Fills in Run::plan, and makes all checks that need no answer from the store. If the program is missing or
-// not executable, or the file of --output cannot be opened, reports that and returns false. `adjust` may
-// change the plan before that. Errors: usage, config, system.
-Result<bool> plan_run(Run& run, const std::function<void(Plan&)>& adjust = {});
+// Completes Run::plan for this process, and warns if the job's record has no place.
+void prepare_run(Run& run);
 
-// The part of plan_run() that tells the guard what to do if the klock process dies: it renews the leases for
-// a command that cannot be stopped, sets a mark that the command has earned, and calls release_in_guard().
+// The part of prepare_run() that tells the guard what to do if the klock process dies: it renews the leases
+// for a command that cannot be stopped, sets a mark that the command has earned, and calls
+// release_in_guard().
 void plan_guard(Run& run);
 // Blocks for as long as Patience::in_background() allows. `started` says whether the command was started.
 void release_in_guard(Run& run, bool started);
 
-// What `klock flock` does differently while it waits.
+// What `klock flock` does differently while it waits, and the checks of the gate.
 struct AcquireOptions {
   SelfDeadlockCheck::Purpose purpose = SelfDeadlockCheck::Purpose::run;
   int descriptor = -1;  // a kernel lock outside the store, which the guard is to keep open
   std::function<void(WaitPolicy&)> adjust_policy = {};
   std::function<void(const Busy&)> on_busy = {};  // prints the message for a busy lock, if set
+  // If these are set, their errors end the wait. A wait for the store covers the first too.
+  std::function<Status(Interrupt)> before_first_attempt = {};
+  std::function<Status(const Mark&)> before_skip = {};
 };
 
 // Forks the guard, and blocks until all locks are held. Returns false if a lock is busy, the work of --once
-// is done already, or a signal has ended the wait. Errors: the store's.
+// is done already, or a signal has ended the wait. Errors: the store's, and those of the checks.
 Result<bool> acquire_locks(Run& run, const AcquireOptions& options = {});
 
 // What happened under the locks.
@@ -100,11 +102,6 @@ struct Work {
   std::optional<std::string> missing_mark = {};  // why the mark that the work has earned is not confirmed
   std::optional<std::string> output = {};        // is stored for a failure, in place of the end of --output
 };
-
-// For --once, under the locks: checks that the mark could be written and is in no other state directory.
-// Except with --no-sync, checks that the disks could be flushed, and sets Run::flush. If a check fails,
-// releases the locks, reports the failure, and returns false.
-Result<bool> prepare_mark(Run& run);
 
 // For report_work(): a run with --once gets status 0 only if its mark is stored.
 void report_mark(Run& run, const Work& work);
@@ -135,11 +132,10 @@ void report_work(Run& run, const Work& work);
 Duration time_to_record_work(Run& run, const Work& work);
 
 // The steps call these functions to complete the job's record. Each is best effort; see JobWriter.
-void record_failed_start(const Run& run);                // once the outcome says why the command cannot start
 void record_joined_start(Run& run, const Lease& lease);  // `lease` is that of NAME
 void record_no_work(const Run& run);                     // when acquire_locks() has not got all locks
-void record_refusal(const Run& run);  // once the work has turned out to be marked in another directory
-void record_in_guard(const Run& run, bool started);  // after the release by the guard
-void record_work(Run& run, const Work& work);        // once the outcome is decided
+void forget_attempt_of_root(const Run& run);             // after a release without any work
+void record_in_guard(const Run& run, bool started);      // after the release by the guard
+void record_work(Run& run, const Work& work);            // once the outcome is decided
 
 }  // namespace klock

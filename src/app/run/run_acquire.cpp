@@ -8,12 +8,43 @@
 #include "app/run/run.hpp"
 #include "app/wait/wait_progress.hpp"
 #include "app/wait/waiting.hpp"
-#include "util/exit_status.hpp"
 
 #include <algorithm>
 
 namespace klock {
 namespace {
+
+// Makes its first attempt only once `check` has succeeded.
+class AcquisitionAfterCheck final : public Acquisition {
+ public:
+  AcquisitionAfterCheck(std::function<Status(Interrupt)> check, LockStore& store,
+                        std::unique_ptr<Acquisition> inner)
+      : before_(std::move(check)), store_(store), inner_(std::move(inner)) {}
+
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    if (is_checked_) return inner_->attempt(enqueue, deadline, interrupt);
+    const Duration time = deadline - BootClock::now();
+    const KeptConnection connection(store_);
+    const Status checked = before_(interrupt);
+    if (is_raised(interrupt)) return Interrupted{};
+    KLOCK_CHECK(checked);
+    is_checked_ = true;
+    return inner_->attempt(enqueue, BootClock::now() + time, interrupt);
+  }
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
+    return inner_->wait_for_change(until, interrupt);
+  }
+  void cancel(const WaitEnd& end, Instant deadline) override {
+    if (is_checked_) inner_->cancel(end, deadline);
+  }
+  std::unique_ptr<Hold> take_hold() override { return inner_->take_hold(); }
+
+ private:
+  const std::function<Status(Interrupt)> before_;
+  LockStore& store_;
+  const std::unique_ptr<Acquisition> inner_;
+  bool is_checked_ = false;
+};
 
 class LockWait {
  public:
@@ -55,10 +86,6 @@ class LockWait {
   }
 
   void report_skip(const Completed& done) {
-    if (const Status own = check_mark_of_run(done.mark, run_.plan.work); !own) {
-      run_.outcome.failed(own.error(), run_.context().fail(run_.request.name, own.error()));
-      return record_failed_start(run_);
-    }
     const int status = run_.settings.skip_exit_code.value;
     if (newest_ && newest_->superseded()) {
       run_.outcome.report.reason = *newest_->superseded();
@@ -139,9 +166,10 @@ class LockWait {
 
   std::unique_ptr<Acquisition> checked(const Claim& claim) {
     auto acquisition = pauses_->acquire(claim);
-    if (!run_.plan.move_check || claim.earlier_locks > 0 || run_.fallback.fallback() != Fallback::none)
-      return acquisition;
-    return after_move_check(*run_.plan.move_check, *run_.context().store, std::move(acquisition));
+    const bool is_first = claim.earlier_locks == 0 && run_.fallback.fallback() == Fallback::none;
+    if (!options_.before_first_attempt || !is_first) return acquisition;
+    return std::make_unique<AcquisitionAfterCheck>(options_.before_first_attempt, *run_.context().store,
+                                                   std::move(acquisition));
   }
 
   std::unique_ptr<Acquisition> start(const Claim& claim) {
@@ -185,20 +213,19 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
     if (run.fallback.is_locked()) run.outcome.acquired(lease->fence);
     return true;
   }
-  if (!acquisition && run.plan.move_check && run.plan.move_check->has_refused()) KLOCK_CHECK(acquisition);
-  // The store has answered, even if only that the claim does not fit the lock's holders.
-  if (acquisition ? !std::holds_alternative<Interrupted>(*acquisition)
-                  : exit_status(acquisition.error().kind) == k_exit_config)
-    wait.store_expectation(Duration::max());
   record_no_work(run);
   KLOCK_TRY(result, std::move(acquisition));
-  if (const auto* busy = std::get_if<Busy>(&result)) {
-    wait.report_busy_lock(*busy);
-  } else if (const auto* done = std::get_if<Completed>(&result)) {
-    wait.report_skip(*done);
-  } else {
+  if (std::holds_alternative<Interrupted>(result)) {
     run.outcome.interrupted(report_interruption(run.context(), run.request.name, run.signals));
+    return false;
   }
+  const auto* const done = std::get_if<Completed>(&result);
+  if (done != nullptr && options.before_skip) KLOCK_CHECK(options.before_skip(done->mark));
+  wait.store_expectation(Duration::max());
+  if (done != nullptr)
+    wait.report_skip(*done);
+  else
+    wait.report_busy_lock(std::get<Busy>(result));
   return false;
 }
 

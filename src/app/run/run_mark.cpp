@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What a run does before and after its command, so that the mark of --once means that the work is done.
+// What a run says after its command, so that status 0 means that the mark of --once is stored.
 #include "app/marks/late_mark.hpp"
-#include "app/marks/other_marks.hpp"
 #include "app/run/run.hpp"
 #include "app/run/shell_command.hpp"
 #include "config/values/duration.hpp"
@@ -23,28 +22,6 @@ std::string marking_command(const Run& run) {
 }
 
 }  // namespace
-
-Result<bool> prepare_mark(Run& run) {
-  if (!run.request.once) return true;
-  KLOCK_TRY(marks, run.context().store->marks());
-  const Claim& claim = run.plan.claims.front();
-  Status prepared = marks->prepare_marks();
-  if (prepared && run.settings.sync.value) prepared = check_flush_allowed();
-  if (const Status ready = prepared ? check_other_marks(run.context(), claim.lock, *claim.once) : prepared;
-      !ready) {
-    run.command.reset();
-    run.locks->give_up(ready.error().what);
-    run.outcome.failed(ready.error(), run.context().fail(run.request.name, ready.error()));
-    // Work that is done elsewhere has not failed.
-    if (prepared)
-      record_refusal(run);
-    else
-      record_failed_start(run);
-    return false;
-  }
-  if (run.settings.sync.value) run.flush.emplace(run.request.output);
-  return true;
-}
 
 std::string broken_pipe_hint(const std::optional<std::string>& shell_command, const CommandOutcome& end) {
   if (end.wait_status != W_EXITCODE(k_exit_signal + SIGPIPE, 0) ||

@@ -27,17 +27,11 @@ std::string line_of_failed_start(const Run& run) {
                   "exit " + std::to_string(run.outcome.report.exit_status));
 }
 
-// The stored text does not name the program. A word that cannot be run may be any argument, such as a URL
-// with a password that follows an empty variable.
-std::string text_of_failed_start(int error) {
-  return "klock: " + describe_failed_start("the command", error) + '\n';
-}
-
 // The text that is stored for a failure. The counts of a batch stay its last line.
 std::string text_of_failure(const Run& run, const Work& work) {
   std::string text = work.output ? *work.output : records_output(run.settings) ? run.output.tail() : "";
   if (!run.request.output) return text;
-  if (work.end.exec_error) text += text_of_failed_start(*work.end.exec_error);
+  if (work.end.exec_error) text += "klock: " + stored_text_of_failed_start(*work.end.exec_error) + '\n';
   if (run.output.is_disk_full())
     text.insert(text.rfind('\n') + 1,
                 "klock: no space is left for " + *run.request.output + ": its file system is full\n");
@@ -81,16 +75,6 @@ bool is_hold_of_run(const Context& context, JobWriter& writer, const Claim& clai
 
 }  // namespace
 
-void record_failed_start(const Run& run) {
-  const Claim& claim = run.plan.claims.front();
-  if (!claim.who.has_result) return;
-  std::string lines = job_line(event_of(EventKind::acquired, claim)) + line_of_failed_start(run);
-  if (const auto& missing = run.plan.missing; run.request.output || claim.job->is_invocation)
-    lines += output_line(
-        claim, missing ? text_of_failed_start(missing->error) : "klock: " + run.outcome.report.reason + '\n');
-  JobWriter(run.context()).append(claim.job->name, lines);
-}
-
 void record_joined_start(Run& run, const Lease& lease) {
   if (!lease.joined || (!run.request.job && !run.request.expect)) return;
   Claim claim = run.plan.claims.front();
@@ -110,7 +94,7 @@ void record_no_work(const Run& run) {
 }
 
 // Root's attempt at another user's line must not leave a job of root, which would soon be late.
-void record_refusal(const Run& run) {
+void forget_attempt_of_root(const Run& run) {
   if (geteuid() != 0) return;
   const Context& context = run.context();
   const std::string& name = run.plan.claims.front().job->name;

@@ -8,6 +8,11 @@ namespace klock {
 
 // Returns "cannot run PROGRAM: ...", with the text of the errno value `error`.
 std::string describe_failed_start(const std::string& program, int error);
+// The same for a store, without the program. A word that cannot be run may be any argument, such as a URL
+// with a password that follows an empty variable.
+inline std::string stored_text_of_failed_start(int error) {
+  return describe_failed_start("the command", error);
+}
 
 // In the other functions of this header, `word` is the command's first word as typed, and the result is "" if
 // there is no advice. They read files, so call them only after a failure, or for --dry-run.

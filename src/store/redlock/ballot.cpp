@@ -52,7 +52,8 @@ Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::
   if (told == errors.end()) told = std::find_if(errors.begin(), errors.end(), tells);
   if (told == errors.end()) return Error{kind, what + silent_ones(servers, errors)};
   what += "; " + servers[static_cast<std::size_t>(told - errors.begin())] + ": " + (*told)->what;
-  return Error{kind, std::move(what), (*told)->hint};
+  return Error{
+      .kind = kind, .what = std::move(what), .hint = (*told)->hint, .is_of_login = (*told)->is_of_login};
 }
 
 }  // namespace klock::redlock

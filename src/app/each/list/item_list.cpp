@@ -91,9 +91,6 @@ Status make_room(ListText& text, std::size_t room) {
 }  // namespace
 
 Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_slow) {
-  if (isatty(fd) == 1)
-    return failure(ErrorKind::usage, "the list of items comes from standard input, which is a terminal",
-                   "use a pipe or <FILE, as in: find in -type f | klock each ...");
   ListText text;
   Instant slow = BootClock::now() + k_slow_list;
   for (std::size_t room = 0, last_end = 0; text.size - last_end <= 2 * k_longest_item;) {

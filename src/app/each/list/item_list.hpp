@@ -28,7 +28,7 @@ struct ListText {
 };
 
 // Blocks until the end of `fd`, or of the first item that is far too long, without a deadline. Calls
-// `on_slow` once if that takes five seconds. Errors: bad_input; usage for a terminal.
+// `on_slow` once if that takes five seconds. Errors: bad_input.
 Result<ListText> read_list(int fd, bool null, const std::function<void()>& on_slow);
 
 // The distinct, non-empty items of `text` in their order, as views into it. Of items with the same

@@ -13,8 +13,14 @@ namespace {
 
 class EventLoop final : public TaskRunner {
  public:
-  EventLoop(Run& run, const Batch& batch, WorkerGuards& guards, InvocationState& state, TaskPool tasks)
-      : run_(run), batch_(batch), guards_(guards), state_(state), tasks_(std::move(tasks)) {}
+  EventLoop(Run& run, const Batch& batch, WorkerGuards& guards, InvocationState& state, MarkStore* host_marks,
+            TaskPool tasks)
+      : run_(run),
+        batch_(batch),
+        guards_(guards),
+        state_(state),
+        host_marks_(host_marks),
+        tasks_(std::move(tasks)) {}
 
   Result<Dispatched> dispatch() {
     KLOCK_CHECK(dispatcher_.begin(workers_));
@@ -86,20 +92,15 @@ class EventLoop final : public TaskRunner {
   const Batch& batch_;
   WorkerGuards& guards_;
   InvocationState& state_;
+  MarkStore* const host_marks_;
   const Context& context_ = run_.context();
   TaskPool tasks_;
   const std::shared_ptr<DiskFlush> disks_ =
       context_.settings.sync.value ? std::make_shared<DiskFlush>(batch_.output_place()) : nullptr;
   PipelinedHolds holds_{context_, batch_.store_access, run_.command.get()};
-  Invocation invocation_{batch_,
-                         context_,
-                         run_.locks->first(),
-                         guards_.table(),
-                         guards_.limits(),
-                         holds_,
-                         *this,
-                         run_.plan.move_check.get(),
-                         run_.witness ? &*run_.witness : nullptr};
+  Invocation invocation_{batch_,          context_,         run_.locks->first(),
+                         guards_.table(), guards_.limits(), holds_,
+                         *this,           host_marks_,      run_.witness ? &*run_.witness : nullptr};
   Dispatcher dispatcher_{invocation_, state_};
   Workers workers_{run_, invocation_, dispatcher_, guards_};
   std::optional<Suspension> suspension_;
@@ -120,10 +121,10 @@ void begin_invocation(Run& run) {
   unsetenv("KLOCK_ITEM");
 }
 
-Result<Dispatched> dispatch_items(Run& run, const Batch& batch, WorkerGuards& guards,
-                                  InvocationState& state) {
+Result<Dispatched> dispatch_items(Run& run, const Batch& batch, WorkerGuards& guards, InvocationState& state,
+                                  MarkStore* host_marks) {
   KLOCK_TRY(tasks, TaskPool::open());
-  return EventLoop(run, batch, guards, state, std::move(tasks)).dispatch();
+  return EventLoop(run, batch, guards, state, host_marks, std::move(tasks)).dispatch();
 }
 
 }  // namespace klock

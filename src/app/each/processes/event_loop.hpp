@@ -15,7 +15,9 @@ struct Dispatched {
   CommandOutcome outcome;    // see Dispatcher::finish()
   bool lacks_marks = false;  // an item has succeeded, and has no mark
 };
-// Blocks until all commands have ended, and all items are released. Errors: system; nothing has started then.
-Result<Dispatched> dispatch_items(Run& run, const Batch& batch, WorkerGuards& guards, InvocationState& state);
+// Blocks until all commands have ended, and all items are released. For `host_marks`, see Invocation. Errors:
+// system; nothing has started then.
+Result<Dispatched> dispatch_items(Run& run, const Batch& batch, WorkerGuards& guards, InvocationState& state,
+                                  MarkStore* host_marks);
 
 }  // namespace klock

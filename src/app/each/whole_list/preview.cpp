@@ -4,8 +4,6 @@
 #include "app/each/argument_room.hpp"
 #include "app/each/item_failure.hpp"
 #include "app/each/left_items.hpp"
-#include "app/each/whole_list/whole_list.hpp"
-#include "app/jobs/output_file.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt.hpp"
 
@@ -53,7 +51,7 @@ class Preview {
       if (next_.size() == batch_.request.max_args) KLOCK_CHECK(run_next());
     }
     KLOCK_CHECK(run_next());
-    if (list.refusal) left_.add_refused(*list.refusal, refused_);
+    if (const auto& refusal = list.findings.marked_elsewhere) left_.add_refused(*refusal, refused_);
     if (missing_ + refused_ > 0) left_.tell(batch_, context_, missing_ + refused_, false);
     if (refused_ > 0) return k_exit_refused;
     if (failed_ > 0) return k_exit_item_failed;
@@ -125,14 +123,8 @@ bool is_preview(const EachRequest& request) {
   return !request.command.empty() && request.command.front() == "echo";
 }
 
-Result<int> preview_items(const Batch& batch, const Context& context) {
-  const EachRequest& request = batch.request;
-  KLOCK_TRY(list, read_stored_list(batch, context));
-  const auto is_known = [](const StoredItem& item) { return item.has_mark; };
-  if (batch.are_all_files_missing() && std::ranges::none_of(list.items, is_known))
-    return Unexpected(no_listed_file(batch));
-  if (request.output_dir) KLOCK_CHECK(OutputFile::make_directory(*request.output_dir));
-  KLOCK_TRY(output, request.output ? OutputFile::open(*request.output) : OutputFile());
+Result<int> preview_items(const Batch& batch, const Context& context, const StoredList& list,
+                          OutputFile output) {
   std::signal(SIGCHLD, SIG_DFL);  // if our caller has ignored it, we would get no status
   return Preview(batch, context, std::move(output)).run(list);
 }

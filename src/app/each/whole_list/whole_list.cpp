@@ -32,12 +32,11 @@ Status in_requests(const Batch& batch, const Context& context, const Request& re
 }
 
 // `items` are consecutive. Only those without a mark need an inspection.
-Result<StoredList> read_stored_items(const Batch& batch, const Context& context, const MoveCheck& move_check,
+Result<StoredList> read_stored_items(const Batch& batch, const Context& context, MarkStore* host_marks,
                                      const Items& items) {
-  KLOCK_TRY(stored, read_marks_at_start(batch, context, items, false, move_check.host_marks_to_check(), {}));
-  if (!stored.marked_on_host.empty()) return Unexpected(move_check.marked_on_host(stored.marked_on_host));
+  KLOCK_TRY(stored, read_marks_at_start(batch, context, items, false, host_marks, {}));
   const ItemMarks& marks = stored.marks;
-  StoredList found{{}, stored.refused.error};
+  StoredList found{{}, {.marked_on_host = stored.marked_on_host, .marked_elsewhere = stored.refused.error}};
   Items open;
   for (std::size_t i = 0; i < items.size(); ++i) {
     const ItemMark& mark = marks[i];
@@ -46,8 +45,11 @@ Result<StoredList> read_stored_items(const Batch& batch, const Context& context,
     if (!mark.is_done && batch.request.dry_run) open.push_back(items[i]);
   }
   KLOCK_TRY(inspection, open.empty() ? Inspection() : inspect_items(batch, context, open, {}));
-  for (std::size_t k = 0; k < open.size(); ++k)
-    found.items[open[k] - items.front()].state = inspection.states[k];
+  for (std::size_t k = 0; k < open.size(); ++k) {
+    StoredItem& item = found.items[open[k] - items.front()];
+    item.state = inspection.states[k];
+    item.is_locked = inspection.locks[k].occupancy != Occupancy::free;
+  }
   for (const std::size_t i : stored.refused.positions) found.items[i].is_refused = true;
   return found;
 }
@@ -125,26 +127,24 @@ PlannedWork planned_work(const Batch& batch, const Context& context) {
   return work;
 }
 
-Result<StoredList> read_stored_list(const Batch& batch, const Context& context) {
-  const KeptConnection connection(*context.store);
-  MoveCheck move_check(context, planned_work(batch, context));
-  KLOCK_CHECK(move_check.run({}));
+Result<StoredList> read_stored_list(const Batch& batch, const Context& context, MarkStore* host_marks) {
   StoredList list;
+  ItemFindings& findings = list.findings;
   KLOCK_CHECK(in_requests(
-      batch, context, [&](const Items& some) { return read_stored_items(batch, context, move_check, some); },
+      batch, context, [&](const Items& some) { return read_stored_items(batch, context, host_marks, some); },
       [&](const StoredList& part) {
         list.items.insert(list.items.end(), part.items.begin(), part.items.end());
-        if (!list.refusal) list.refusal = part.refusal;
+        if (findings.marked_on_host.empty()) findings.marked_on_host = part.findings.marked_on_host;
+        if (!findings.marked_elsewhere) findings.marked_elsewhere = part.findings.marked_elsewhere;
       }));
+  const auto is_known = [](const StoredItem& item) { return item.has_mark || item.is_locked; };
+  findings.knows_no_file = batch.are_all_files_missing() && std::ranges::none_of(list.items, is_known);
+  findings.has_pending_item = std::ranges::count(list.items, StoredState::pending, &StoredItem::state) > 0;
   return list;
 }
 
-Status print_item_states(const Batch& batch, const Context& context) {
-  KLOCK_TRY(list, read_stored_list(batch, context));
-  const auto& [items, refusal] = list;
-  if (refusal)
-    context.tell(batch.request.name, "not all pending items would start: " + refusal->what,
-                 refusal->hint.text);
+Status print_item_states(const Batch& batch, const Context& context, const StoredList& list) {
+  const std::vector<StoredItem>& items = list.items;
   const bool is_json = batch.request.json;
   std::string text = is_json ? "[" : "";
   for (std::size_t i = 0; i < items.size(); ++i) {

@@ -62,6 +62,11 @@ Status HostDirectories::check_place() {
   return check_state_directory(state_.path);
 }
 
+Status HostDirectories::foresee_place() const {
+  if (!is_temporary_directory(state_.path)) KLOCK_CHECK(check_own_account());
+  return check_state_directory(state_.path);
+}
+
 std::string HostDirectories::text_of_job(const std::string& name) const {
   return job_field(prefix_) + '\t' + job_field(name);
 }
@@ -248,9 +253,7 @@ Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
 
 Finding HostDirectories::examine() const {
   const bool is_temporary = is_temporary_directory(state_.path);
-  Status place = is_temporary ? Status() : check_own_account();
-  if (place) place = check_state_directory(state_.path);
-  if (!place)
+  if (const Status place = foresee_place(); !place)
     return {Severity::danger, "state", place.error().what + "; --once, each and pause are refused",
             place.error().hint};
   const std::string hidden = state_.path + "; klock cannot announce it, as ";

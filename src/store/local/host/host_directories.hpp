@@ -22,6 +22,7 @@ class HostDirectories final : public HostStore {
 
   Status check_account() override;
   Status check_place() override;
+  Status foresee_place() const override;
   Status check_earlier_number() const override { return has_view() ? check_earlier_accounts() : Status(); }
   bool has_view() const override;
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;

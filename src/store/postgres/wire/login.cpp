@@ -201,6 +201,7 @@ class LoginAttempt {
     Error error = lacks_password ? missing_password()
                   : answer       ? meaning_of(*answer)
                                  : meaning_of_report(report, has_contact_);
+    error.is_of_login = true;
     const bool is_about_password = lacks_password || (answer && answer->sqlstate == "28P01");
     const std::string advice = url_.password.empty() ? url_.passfile_advice : password_.advice();
     if (is_about_password && !advice.empty()) error.hint = advice;

@@ -262,6 +262,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   Fault meaning = step == Asked::auth ? refusal_of_login(reply.text) : fault_of(reply.text);
   const bool is_final = meaning.cause == Cause::final || meaning.cause == Cause::unknown_command;
   if (step != Asked::set_name && step != Asked::role && is_final) meaning.cause = Cause::login;
+  meaning.error.is_of_login = true;
   if (step == Asked::member && meaning.cause == Cause::no_permission) return {};
   // It does no harm if the server refuses only to set our client name. But a refusal that it gives to every
   // command (NOAUTH, DENIED, too many clients) must be reported now, as the server may hang up after it.

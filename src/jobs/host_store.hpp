@@ -8,6 +8,8 @@
 
 #include <sys/types.h>
 
+#include <set>
+
 namespace klock {
 
 // Shows the jobs, pauses, marks and reports of all directories of one user, and the locks of the host. Of
@@ -36,13 +38,19 @@ struct MissingDirectory {
   std::vector<std::string> expected;
 };
 
-// The last key that this host has marked or found on a server, under the name of one lock.
+// A memo that is not written again ends after this long, even if its marks last.
+inline constexpr Milliseconds k_longest_unused_memo = std::chrono::days(100);
+
+// The last key that this host has marked or found on a server, for one job of a lock.
 struct Memo {
+  std::string job;  // of --job; "" for the lock's own job, and in each memo of 0.8.0
   std::string key;
-  std::string store;    // LockStore::describe() of the server
-  std::string witness;  // its id; see app/moves/witness.hpp
-  std::int64_t until_wall_ms = 0;
+  std::string store;                    // LockStore::describe() of the server
+  std::string witness;                  // its id; see app/moves/witness.hpp
+  std::int64_t until_wall_ms = 0;       // the end of the marks
+  std::int64_t kept_until_wall_ms = 0;  // the end of the memo; only memo() sets it
 };
+using MemoFilter = std::function<bool(const Memo&)>;  // it gets no Memo::job
 
 // A request waits about two seconds at most for other directories, and leaves out those that fail. What they
 // have is untrusted.
@@ -68,9 +76,10 @@ class HostStore {
 
   // These three concern only our own directory, and do nothing without one. A memo that cannot be read is
   // none.
-  virtual std::optional<Memo> memo(const LockName& lock) const = 0;
+  virtual std::optional<Memo> memo(const LockName& lock, const std::string& job) const = 0;
   virtual void set_memo(const LockName& lock, const Memo& memo) const = 0;
-  virtual void remove_memo(const LockName& lock) const = 0;
+  // Reads the names of all memos.
+  virtual void remove_memos(const std::set<std::string>& lock_keys, const MemoFilter& is_wanted) const = 0;
 
   // The directories that requests have left out since the last call, but each only once. One that is gone
   // counts only for its expected jobs.

@@ -28,7 +28,7 @@ void plan_invocation(const EachRequest& request, Plan& plan) {
   claim.connection = ConnectionUse::always_shared;
   plan.missing.reset();
   plan.is_invocation = true;
-  plan.marks = {claim.lock, mark_key_of(request)};
+  plan.marks = MarkedWork{{claim.lock, mark_key_of(request)}};
 }
 
 Error failed_start(const std::string& program, int error, Hint hint) {
@@ -150,7 +150,7 @@ Status checks::output(Start& start) {
 
 Status checks::other_hosts(Start& start) {
   KLOCK_TRY(marks, start.context.store->marks());
-  KLOCK_TRY(lock, marks->exclude_other_hosts(*start.plan.marks));
+  KLOCK_TRY(lock, marks->exclude_other_hosts(start.plan.marks->name));
   start.against_other_hosts = std::move(lock);
   return {};
 }

@@ -45,8 +45,18 @@ bool is_job_of_other_user(const Start& start, const Context& context, const Clai
          (sets_marks && !check_job_owner(context, start.request, claim.job->name, claim.lock));
 }
 
+std::optional<LockName> job_lock_of(const Claim& claim, const Settings& settings) {
+  return lock_of_named_job(*claim.job, claim.lock, settings).value_or(std::nullopt);
+}
+
+void renew_memo_of(const Start& start, const Claim& claim) {
+  const std::string job = job_lock_of(claim, start.context.settings) ? claim.job->name : "";
+  if (claim.once) renew_memo(start.context, {{claim.lock, claim.once->key}, job});
+  if (start.kind == k_invocation) renew_memo(start.context, {{claim.lock, mark_key_of(*start.each)}});
+}
+
 bool has_unmoved_pause(const Start& start, const Context& context, const Claim& claim) {
-  const auto job_lock = lock_of_named_job(*claim.job, claim.lock, context.settings).value_or(std::nullopt);
+  const auto job_lock = job_lock_of(claim, context.settings);
   return !MoveCheck(context, {start.request, claim.lock, job_lock, claim.job->name}).check_unmoved_pause({});
 }
 
@@ -75,6 +85,7 @@ void record_refusal(const Start& start, const Check& check, const Error& error) 
   if (start.request.dry_run || start.kind == k_preview || start.kind == k_clear) return;
   auto claim = claim_for_record(start);
   if (!claim) return;
+  renew_memo_of(start, *claim);
   const bool is_refused = is_refusal(error.kind);
   const bool counts = is_refused ? check.recorded != Recorded::never : check.recorded == Recorded::always;
   const bool is_seen = is_refused && isatty(STDERR_FILENO) == 1;

@@ -16,6 +16,8 @@ namespace klock {
 // Nor is a refusal (is_refusal()) if somebody has seen it on a terminal, or if the work of --once is done.
 // Any other error counts only with Recorded::always.
 //
+// Also renews the memo of the work, whether it records or not.
+//
 // Best effort, and silent. Makes a few requests over a connection of its own, each of a second at most, and
 // ends at the first that gets no answer.
 void record_refusal(const Start& start, const Check& check, const Error& error);

@@ -61,8 +61,8 @@ Status add_unmoved_jobs(const Context& context, const std::vector<MarkOfLock>& m
 MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(context), work_(std::move(work)) {
   if (!is_on_server_) {
     const HostStore* const host = context.store->facets().host;
-    if (work_.key && host != nullptr && !context.settings.url_text.given()) memo_ = host->memo(work_.lock);
-    if (memo_ && memo_->key != work_.key) memo_.reset();
+    if (work_.key && host != nullptr && !context.settings.url_text.given())
+      memo_ = find_memo(*host, marked_work());
     return;
   }
   for (const auto& lock : {std::optional(work_.lock), work_.job_lock}) {
@@ -74,8 +74,8 @@ MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(contex
   if (!work_.key) return;
   if (!host_) host_ = host_context(context);
   if (context.store->capabilities().may_lose_data && !context.settings.allow_eviction.value)
-    memo_ = host_->store->facets().host->memo(work_.lock);
-  if (memo_ && (memo_->key != work_.key || memo_->store != context.store->describe())) memo_.reset();
+    memo_ = find_memo(*host_->store->facets().host, marked_work());
+  if (memo_ && memo_->store != context.store->describe()) memo_.reset();
   may_be_marked_ = work_.may_be_marked_on_host(*host_);
 }
 

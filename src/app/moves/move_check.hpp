@@ -3,9 +3,8 @@
 // because the store has changed. witness.hpp has the records.
 #pragma once
 
-#include "app/context.hpp"
+#include "app/moves/witness.hpp"
 #include "app/requests.hpp"
-#include "jobs/host_store.hpp"
 
 namespace klock {
 
@@ -56,6 +55,7 @@ class MoveCheck {
     bool has_witness_of_memo = false;
   };
 
+  MarkedWork marked_work() const { return {{work_.lock, *work_.key}, work_.job_lock ? work_.job : ""}; }
   Result<ServerRecords> read_records(Interrupt interrupt) const;
   Status unless_denied(const Error& error);
   Status refuse_if_pending(Error refusal, Interrupt interrupt);

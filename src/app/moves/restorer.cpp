@@ -39,6 +39,16 @@ bool wins_over(const std::string& dumped, const std::string& stored) {
   return !knows_job(theirs) || ours.changed_ms > theirs.changed_ms;
 }
 
+// The marks of these witnesses have come to this host, so lines without a URL may use them.
+void remove_memos_of(const std::vector<DumpedMark>& witnesses, const HostStore& host) {
+  std::set<std::string> lock_keys, ids;
+  for (const DumpedMark& one : witnesses) {
+    lock_keys.insert(one.lock.key);
+    ids.insert(one.witness().id);
+  }
+  host.remove_memos(lock_keys, [&](const Memo& memo) { return ids.contains(memo.witness); });
+}
+
 // Whether `state` has that hold, from an earlier restore or because the dump is of this store.
 bool has_same_hold(const LockState& state, const DumpedHold& dumped, Milliseconds rest) {
   return std::ranges::any_of(state.holders, [&](const Holder& holder) {
@@ -135,11 +145,7 @@ Status Restorer::write_witnesses() {
   MarkStore* const store = store_.facets().marks;
   if (all.empty() || only_counts_ || store == nullptr) return {};
   if (store_.capabilities().host_only) {
-    HostStore* const host = store_.facets().host;
-    for (const DumpedMark& one : all)
-      if (const auto memo = host ? host->memo(one.lock) : std::nullopt;
-          memo && memo->witness == one.witness().id)
-        host->remove_memo(one.lock);
+    if (const HostStore* const host = store_.facets().host) remove_memos_of(all, *host);
     return {};
   }
   std::vector<MarkOfLock> marks, further;

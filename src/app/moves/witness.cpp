@@ -19,7 +19,10 @@ Duration slack_of(Duration life) {
 }
 
 bool is_up_to_date(const Memo& memo, Duration life) {
-  return memo.until_wall_ms >= wall_ms_after(life - slack_of(life));
+  const Duration kept = std::min<Duration>(life, k_longest_unused_memo);
+  const bool is_kept_too_long = memo.kept_until_wall_ms > wall_ms_after(k_longest_unused_memo);  // by 0.8.0
+  return memo.until_wall_ms >= wall_ms_after(life - slack_of(life)) &&
+         memo.kept_until_wall_ms >= wall_ms_after(kept - slack_of(kept)) && !is_kept_too_long;
 }
 
 MarkOfLock new_record(const MarkName& name, Duration life, MarkNote note = {}) {
@@ -28,6 +31,23 @@ MarkOfLock new_record(const MarkName& name, Duration life, MarkNote note = {}) {
 }
 
 }  // namespace
+
+std::optional<Memo> find_memo(const HostStore& host, const MarkedWork& work) {
+  const auto memo_of = [&](const std::string& job) {
+    auto memo = host.memo(work.name.lock, job);
+    return memo && memo->key == work.name.key ? memo : std::nullopt;
+  };
+  auto own = memo_of(work.job);
+  return own || work.job.empty() ? own : memo_of({});
+}
+
+void renew_memo(const Context& context, const MarkedWork& work) {
+  const Context host = host_context(context);
+  const HostStore& store = *host.store->facets().host;
+  const auto memo = find_memo(store, work);
+  if (memo && !is_up_to_date(*memo, Milliseconds(memo->until_wall_ms - wall_ms())))
+    store.set_memo(work.name.lock, *memo);
+}
 
 void WitnessWriter::note_marks(Duration life, bool may_be_new) {
   life_ = life;
@@ -41,7 +61,7 @@ void WitnessWriter::keep(const Context& context, Instant deadline, Interrupt int
 }
 
 bool WitnessWriter::has_current_memo(const Context& context) const {
-  const auto memo = host_context(context).store->facets().host->memo(work_.lock);
+  const auto memo = host_context(context).store->facets().host->memo(work_.lock, job_);
   return memo && memo->key == work_.key && memo->store == context.store->describe() &&
          is_up_to_date(*memo, *life_);
 }
@@ -80,7 +100,7 @@ void WitnessWriter::ask_server(const Context& context, Instant deadline, Interru
   const auto id = stored_id(context, deadline, interrupt);
   if (!id)
     context.explain(work_.lock.as_typed(), "cannot store the witness of its marks: " + id.error().what);
-  if (!memo_) memo_ = {work_.key, context.store->describe(), {}};
+  if (!memo_) memo_ = {job_, work_.key, context.store->describe(), {}};
   is_stored_ = id && !id->empty();
   if (is_stored_) memo_->witness = *id;
   memo_->until_wall_ms = until_ms;
@@ -91,7 +111,7 @@ void WitnessWriter::write_memo(const Context& context) const {
   if (!is_stored_) return;
   const Context host = host_context(context);
   HostStore& store = *host.store->facets().host;
-  const auto old = store.memo(work_.lock);
+  const auto old = store.memo(work_.lock, job_);
   const bool is_same =
       old && old->key == memo_->key && old->store == memo_->store && old->witness == memo_->witness;
   if (!is_same || !is_up_to_date(*old, Milliseconds(memo_->until_wall_ms - wall_ms())))
@@ -100,7 +120,7 @@ void WitnessWriter::write_memo(const Context& context) const {
 
 Status waive(const Context& context, const MarkName& work) {
   if (HostStore* const host = context.store->facets().host)
-    if (const auto memo = host->memo(work.lock); memo && memo->key == work.key) host->remove_memo(work.lock);
+    host->remove_memos({work.lock.key}, [&](const Memo& memo) { return memo.key == work.key; });
   if (context.store->capabilities().host_only) return {};
   KLOCK_TRY(marks, context.store->marks());
   const auto added = marks->merge_marks({new_record(Waiver{work}.as_mark(), context.settings.once_ttl.value)},

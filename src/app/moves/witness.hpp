@@ -4,7 +4,7 @@
 //
 //   witness  on a server, with a random id. It outlasts the marks, and no clear removes it
 //   memo     in the user's state directory (jobs/host_store.hpp), with the server and its witness. It ends
-//            with the marks, and so before the witness
+//            with the marks at the latest, and so before the witness
 //   waiver   on a server: somebody has cleared marks there, and so wants pending work to be done
 //
 // move_check.hpp acts on them.
@@ -16,12 +16,24 @@
 
 namespace klock {
 
+// The marks of a run or of a batch.
+struct MarkedWork {
+  MarkName name;
+  std::string job = {};  // see Memo
+};
+
+// The memo of `work` in the default store `host`: that of its job, or else that of its lock, if it is for the
+// same key.
+std::optional<Memo> find_memo(const HostStore& host, const MarkedWork& work);
+// For a start that is refused, so that its memo does not end for lack of use. Best effort.
+void renew_memo(const Context& context, const MarkedWork& work);
+
 // Keeps the witness and the memo of a run or an invocation on a server. The steps of the work only note that
 // there are marks, and this class decides what follows from that. Best effort. One thread at a time may use
 // it.
 class WitnessWriter {
  public:
-  explicit WitnessWriter(MarkName work) : work_(std::move(work)) {}
+  explicit WitnessWriter(const MarkedWork& work) : work_(work.name), job_(work.job) {}
 
   // The server has marks of the work, which last for `life`. Unless they `may_be_new` or extended, a memo
   // that is up to date spares all requests.
@@ -46,6 +58,7 @@ class WitnessWriter {
   Result<std::string> stored_id(const Context& context, Instant deadline, Interrupt interrupt) const;
 
   const MarkName work_;
+  const std::string job_;
   std::optional<Duration> life_;  // of the marks
   bool may_be_new_ = false;
   std::optional<Memo> memo_;  // of the last ask_server()
@@ -53,8 +66,8 @@ class WitnessWriter {
   Instant next_keep_{};
 };
 
-// For a clear of `work`, whether it has found a mark or not. Leaves a waiver on a server, if this user may
-// write one; in the default store, removes the memo. Errors: the store's.
+// For a clear of `work`, which is to be done again. Leaves a waiver on a server, if this user may
+// write one; in the default store, removes its memos. Errors: the store's.
 Status waive(const Context& context, const MarkName& work);
 
 }  // namespace klock

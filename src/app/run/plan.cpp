@@ -83,7 +83,7 @@ ProcessInfo describe_holder_of(const Plan& plan, const RunRequest& request, cons
 
 void plan_once(const RunRequest& request, Plan& plan) {
   const Claim& claim = plan.claims.front();
-  plan.marks = {claim.lock, claim.once->key};
+  plan.marks = {{claim.lock, claim.once->key}, plan.job_lock ? claim.job->name : ""};
   plan.work = work_of_run(request, claim.job->name);
   if (request.job) plan.note = {.job = plan.work.job, .work = plan.work.work, .argv = plan.work.argv};
 }

@@ -31,7 +31,7 @@ struct Plan {
   CommandOptions command;            // prepare_run() adds the signal state and the guard's callbacks
   int output_fd = -1;                // for GuardedCommand::start()
   std::optional<LockName> job_lock;  // has the pause of --job, unless that is the pause of NAME
-  std::optional<MarkName> marks;     // the name and key of --once, or of a batch
+  std::optional<MarkedWork> marks;   // of --once, or of a batch
   WantedWork work;                   // of --once
   MarkNote note;                     // for its mark
   std::optional<Missing> missing;    // if set, no lock is acquired

@@ -28,9 +28,13 @@ class HostDirectories final : public HostStore {
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
   std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;
   std::vector<MissingDirectory> take_missing() override;
-  std::optional<Memo> memo(const LockName& lock) const override { return read_memo(state_, lock.key); }
+  std::optional<Memo> memo(const LockName& lock, const std::string& job) const override {
+    return read_memo(state_, lock.key, job);
+  }
   void set_memo(const LockName& lock, const Memo& memo) const override { write_memo(state_, lock.key, memo); }
-  void remove_memo(const LockName& lock) const override { erase_memo(state_, lock.key); }
+  void remove_memos(const std::set<std::string>& lock_keys, const MemoFilter& is_wanted) const override {
+    erase_memos(state_, lock_keys, is_wanted);
+  }
 
   // Call it before writing to the state directory. Creates and announces that directory, and lets root
   // maintain the accounts. Best effort.

@@ -162,8 +162,9 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
   KLOCK_CHECK(in_requests(
       batch, context, [&](const Items& some) { return clear_marks(batch, context, some); },
       [&](std::size_t count) { cleared += count; }));
-  KLOCK_CHECK(waive(context, {batch.names.batch(), batch.key}));
   const std::size_t items = batch.texts.size();
+  // An item without a mark says nothing about the others, whose marks may be lost.
+  if (cleared > 0 || items == 0) KLOCK_CHECK(waive(context, {batch.names.batch(), batch.key}));
   KLOCK_CHECK(write_stdout(batch.request.json
                                ? cleared_json(cleared, items)
                                : "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +

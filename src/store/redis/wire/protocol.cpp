@@ -95,8 +95,8 @@ constexpr Meaning k_meanings[] = {
      "the server is a replica, and its master would not know of the lock", "use the master's address", false},
     {"EVICTING", Cause::final, ErrorKind::evicting,  // from scripts/eviction.lua
      "the server has evicted keys, so a lock or a mark may be gone",
-     "use a server with maxmemory-policy noeviction, or accept the risk with allow-eviction = true in "
-     "klock.toml",
+     FixedHint{"use a server with maxmemory-policy noeviction, to which '", "dump",
+               "' takes the marks along, or accept the risk with allow-eviction = true in klock.toml"},
      false},
     {"NOREPLICAS", Cause::final, ErrorKind::not_ready, "the server has too few replicas and refuses to write",
      "bring them back, or lower min-replicas-to-write there", false},

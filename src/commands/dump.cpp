@@ -3,6 +3,7 @@
 #include "app/jobs/job_lookup.hpp"
 #include "commands/commands.hpp"
 #include "jobs/dump_format.hpp"
+#include "jobs/host_store.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -41,6 +42,7 @@ class Dump {
     KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
     KLOCK_TRY(jobs, read_jobs(context_, [this](const std::string& name) { return is_wanted_name(name); }));
     KLOCK_CHECK(add_unscanned_pauses(jobs));
+    KLOCK_CHECK(add_pauses_of_root(jobs));
     KLOCK_CHECK(add_jobs(tidied(std::move(stored)), dead_runs(jobs)));
     if (has_witnesses_) KLOCK_CHECK(add_marks(true));
     KLOCK_CHECK(write_stdout(text_ + last_line_of_dump(entries_)));
@@ -122,12 +124,31 @@ class Dump {
       if (!job.pause || is_scanned || (only_ && job.lock.key != only_->key)) continue;
       // In the default store, the job's pause may be another user's.
       KLOCK_TRY(pause, marks_ ? read_pause(*marks_, job.lock, context_.deadline()) : job.pause);
-      if (!pause || pause->binds_all_users) continue;
-      if (pause->until_wall_ms == 0)
-        pause->until_wall_ms = wall_ms() + pause->expires_in.value_or(k_life_of_endless_mark).count();
-      KLOCK_CHECK(add(DumpedMark{MarkKind::pause, job.lock, *std::move(pause)}));
+      if (pause && !pause->binds_all_users) KLOCK_CHECK(add_pause(job.lock, *std::move(pause)));
     }
     return {};
+  }
+
+  // Once another store has the record of a job, nothing else would keep it from starting there. A --job obeys
+  // the pause of its lock too.
+  Status add_pauses_of_root(const std::vector<JobStatus>& jobs) {
+    const HostStore* const host = store_.facets().host;
+    if (host == nullptr) return {};
+    std::map<std::string, LockName> locks;
+    for (const JobStatus& job : jobs) {
+      locks.emplace(job.lock.key, job.lock);
+      for (const JobRun& run : job.runs)
+        locks.emplace(run.key, LockName{plain_name(prefix_, run.key).value_or(job.lock.name), run.key});
+    }
+    for (const auto& [key, lock] : locks)
+      if (auto pause = host->binding_pause_of_root(lock)) KLOCK_CHECK(add_pause(lock, *std::move(pause)));
+    return {};
+  }
+
+  Status add_pause(const LockName& lock, Pause pause) {
+    if (pause.until_wall_ms == 0)
+      pause.until_wall_ms = wall_ms() + pause.expires_in.value_or(k_life_of_endless_mark).count();
+    return add(DumpedMark{MarkKind::pause, lock, std::move(pause)});
   }
 
   Status add_reports(DumpedJob& job) const {

@@ -74,6 +74,9 @@ class HostStore {
   // The other directories that have any of `marks`: our user's, and with `of_all_users` all.
   virtual std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) = 0;
 
+  // The pause by which root keeps us from `lock`, even if we have one of our own. Root itself gets none.
+  virtual std::optional<Pause> binding_pause_of_root(const LockName& lock) const = 0;
+
   // These three concern only our own directory, and do nothing without one. A memo that cannot be read is
   // none.
   virtual std::optional<Memo> memo(const LockName& lock, const std::string& job) const = 0;

@@ -49,6 +49,14 @@ void remove_memos_of(const std::vector<DumpedMark>& witnesses, const HostStore& 
   host.remove_memos(lock_keys, [&](const Memo& memo) { return ids.contains(memo.witness); });
 }
 
+// Whether the pause is one of root's that binds us in the default store `host` already. Root could not end a
+// copy.
+bool is_pause_of_root(const DumpedMark& dumped, const HostStore* host) {
+  const auto present = host != nullptr ? host->binding_pause_of_root(dumped.lock) : std::nullopt;
+  return present && present->since_wall_ms == dumped.mark.since_wall_ms &&
+         present->who.pid == dumped.mark.who.pid;
+}
+
 // Whether `state` has that hold, from an earlier restore or because the dump is of this store.
 bool has_same_hold(const LockState& state, const DumpedHold& dumped, Milliseconds rest) {
   return std::ranges::any_of(state.holders, [&](const Holder& holder) {
@@ -167,6 +175,7 @@ Status Restorer::add_pause(const DumpedMark& dumped) {
   const Pause& pause = dumped.mark;
   if (time_until(pause.until_wall_ms) <= Milliseconds()) return {};
   ++counts_.pauses.all;
+  if (is_pause_of_root(dumped, store_.facets().host)) return {};
   KLOCK_TRY(state, store_.inspect(dumped.lock, context_.deadline(), {}));
   if (state.pause && state.pause->binds_all_users) state.pause.reset();
   const Milliseconds stored =

@@ -5,6 +5,7 @@
 #include "store/local/directory/access.hpp"
 #include "store/local/directory/file_system.hpp"
 #include "store/local/history/marks.hpp"
+#include "store/local/history/pauses.hpp"
 #include "store/local/host/user_store.hpp"
 #include "util/files/same_inode.hpp"
 #include "util/text/digest.hpp"
@@ -219,6 +220,10 @@ std::vector<OtherMarks> HostDirectories::other_marks(const std::vector<MarkName>
     if (results[i] && !results[i]->empty())
       marks.push_back({directories[i].uid, directories[i].path, by_position(*results[i], names.size())});
   return marks;
+}
+
+std::optional<Pause> HostDirectories::binding_pause_of_root(const LockName& lock) const {
+  return geteuid() == 0 ? std::nullopt : pause_of_root(lock, prefix_);
 }
 
 Status HostDirectories::spread_pause(const LockName& lock, const ProcessInfo& who, Duration time) {

@@ -28,6 +28,7 @@ class HostDirectories final : public HostStore {
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
   std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;
   std::vector<MissingDirectory> take_missing() override;
+  std::optional<Pause> binding_pause_of_root(const LockName& lock) const override;
   std::optional<Memo> memo(const LockName& lock, const std::string& job) const override {
     return read_memo(state_, lock.key, job);
   }

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: MIT
 // `klock dump`: prints what the store remembers, in the format of jobs/dump_format.hpp.
 #include "app/jobs/job_lookup.hpp"
+#include "app/users/user_contexts.hpp"
 #include "commands/commands.hpp"
 #include "jobs/dump_format.hpp"
-#include "jobs/host_store.hpp"
 #include "output/escape.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
+#include "util/text/join.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -34,6 +37,7 @@ class Dump {
       : request_(request), context_(context), only_(std::move(only)) {}
 
   Result<int> print() {
+    tell_of_other_users();
     if (marks_ != nullptr) KLOCK_CHECK(add_marks(false));
     if (marks_ != nullptr) allow_time_for_lists();
     KLOCK_CHECK(add_holds());
@@ -50,6 +54,17 @@ class Dump {
   }
 
  private:
+  void tell_of_other_users() const {
+    if (geteuid() != 0) return;
+    tell_of_hidden_users(context_, "dump", check_view_of_users(context_));
+    const UserContexts users(context_, [this](const std::string& name) { return is_wanted_name(name); });
+    std::vector<std::string> names;
+    for (const Context& other : users.others()) names.push_back(user_of(other));
+    if (!names.empty())
+      context_.tell("dump", "warning: it leaves out the jobs of other users: " + join(names, ", "),
+                    "make a dump as each of them too");
+  }
+
   // A store cannot be asked for its locks or its jobs in parts. Call it only once the store has answered, so
   // that a silent one still costs no more than --store-timeout.
   void allow_time_for_lists() { context_.settings.store_timeout.value = timeout_ + k_time_for_lists; }

@@ -143,6 +143,7 @@ struct FoundJobs {
   std::vector<JobStatus> rows;
   std::vector<MissingDirectory> missing;
   std::vector<std::string> full_directories;  // only for a check
+  Status view_of_users;
 };
 
 // One message for each place in which a job could fail unseen.
@@ -151,6 +152,8 @@ std::string unseen_places(const Context& context, const FoundJobs& found, const 
   const auto add = [&](const std::string& what, const std::string& hint) {
     text += about("jobs", what, context.store->describe(), hint) + "\n";
   };
+  if (const Status& view = found.view_of_users; !view)
+    add("not all jobs can be checked: " + view.error().what, view.error().hint.text);
   for (const std::string& path : found.full_directories)
     add("the file system of " + path + " is so full that results are no longer recorded",
         "free some space there");
@@ -239,6 +242,8 @@ Result<std::vector<JobStatus>> read_jobs_and_batches(const Context& context, con
 
 Result<FoundJobs> find_jobs(const Context& context, const JobsRequest& request, const JobChoice& choice) {
   const JobFilter own = choice.filter(false), of_others = choice.filter(true);
+  const Status view = choice.user_to_ask() == geteuid() ? Status() : check_view_of_users(context);
+  if (request.what != JobsRequest::What::check) tell_of_hidden_users(context, "jobs", view);
   std::vector<std::string> full;
   const auto read = [&](const Context& user) {
     if (request.what == JobsRequest::What::check)
@@ -246,7 +251,7 @@ Result<FoundJobs> find_jobs(const Context& context, const JobsRequest& request, 
     return read_jobs_and_batches(user, request, user.other_user ? of_others : own);
   };
   KLOCK_TRY(rows, collect_jobs(UserContexts(context, own, choice.user_to_ask()), read));
-  return FoundJobs{std::move(rows), tell_of_missing(context, "jobs", true), std::move(full)};
+  return FoundJobs{std::move(rows), tell_of_missing(context, "jobs", true), std::move(full), view};
 }
 
 Result<int> show_jobs(const Context& context, const JobsRequest& request) {

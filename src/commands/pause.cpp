@@ -269,6 +269,10 @@ int change_pause(const PauseRequest& request, const char* subcommand) {
   const auto context = open_context(request.flags, subcommand);
   if (!context) return report_failure(request.flags, request.names.front(), context.error());
   const KeptConnection connection(*context->store);
+  const bool pauses_by_pattern =
+      request.time != Duration::zero() && !request.key &&
+      std::ranges::any_of(request.names, [](auto& name) { return has_wildcard(name); });
+  if (pauses_by_pattern) tell_of_hidden_users(*context, subcommand, check_view_of_users(*context));
   PauseChange change(request, *context);
   const auto status = change.perform();
   tell_of_missing(*context, subcommand, true);

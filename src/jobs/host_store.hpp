@@ -65,6 +65,9 @@ class HostStore {
   virtual Status foresee_place() const = 0;  // the errors of check_place(); creates nothing
   // Errors: refused, if the user has marks under an earlier number of the account.
   virtual Status check_earlier_number() const = 0;
+  // Errors: refused, if we are root, and other users use the store but have no place to announce their jobs.
+  // Call it first, as other requests may create that place.
+  virtual Status check_view_of_users() const = 0;
   // False: our directory stands alone, and the requests below find nothing.
   virtual bool has_view() const = 0;
 

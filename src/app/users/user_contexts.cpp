@@ -43,6 +43,15 @@ std::string describe_missing(const MissingDirectory& directory) {
          user_name(directory.uid) + ' ' + directory.what;
 }
 
+Status check_view_of_users(const Context& context) {
+  const HostStore* const host = context.store->facets().host;
+  return host != nullptr ? host->check_view_of_users() : Status();
+}
+
+void tell_of_hidden_users(const Context& context, const std::string& subject, const Status& view) {
+  if (!view) context.tell(subject, "warning: " + view.error().what, view.error().hint.text);
+}
+
 std::vector<MissingDirectory> tell_of_missing(const Context& context, const std::string& subject,
                                               bool with_gone) {
   HostStore* const host = context.store->facets().host;

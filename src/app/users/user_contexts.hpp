@@ -34,6 +34,11 @@ std::string user_option(std::optional<uid_t> user);
 // "the state directory /home/ann/.local/state/klock of ann is gone"
 std::string describe_missing(const MissingDirectory& directory);
 
+// See HostStore::check_view_of_users(). Any other store passes.
+Status check_view_of_users(const Context& context);
+// Prints the error of `view`, if it has one, as a warning.
+void tell_of_hidden_users(const Context& context, const std::string& subject, const Status& view);
+
 // Warns of the directories that the requests so far have left out, and returns them. A directory that is gone
 // may be so for good, or only in a sandbox. So it is named only `with_gone`, to those who look after the
 // jobs.

@@ -3,6 +3,7 @@
 
 #include "proc/procfs.hpp"
 #include "store/local/directory/cross_user_directory.hpp"
+#include "util/files/directory.hpp"
 #include "util/files/may_access.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/number.hpp"
@@ -92,6 +93,20 @@ bool is_default_directory(const std::string& chosen) {
   };
   return path == k_roots || path == runtime_directory(geteuid()) || is_one_of(k_users) ||
          is_one_of(k_users_in_cross_user);
+}
+
+bool has_directory_of_other_user() {
+  for (const std::string_view start : {k_users, k_users_in_cross_user}) {
+    const std::string parent(start.substr(0, start.rfind('/') + 1));
+    const Directory entries = open_directory(parent);
+    for (const dirent* entry = nullptr; entries && (entry = readdir(entries.get())) != nullptr;) {
+      const std::string path = parent + entry->d_name;
+      if (path.starts_with(start) &&
+          to_number<uid_t>(std::string_view(path).substr(start.size())).value_or(0) != 0)
+        return true;
+    }
+  }
+  return false;
 }
 
 LockDirectory::LockDirectory(const std::string& chosen, std::string cross_user)

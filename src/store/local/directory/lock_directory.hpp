@@ -64,6 +64,9 @@ class LockDirectory {
 // path, like /run/lock/klock-1000.
 bool is_default_directory(const std::string& chosen);
 
+// Whether a user other than root has a default directory below /run/lock.
+bool has_directory_of_other_user();
+
 // The file name of a lock is one path component of at most 255 bytes. A byte that is not a letter, a
 // digit or one of "_-+@=:." becomes %XX, and so does a leading dot. A name that would be too long is cut, and
 // gets "~" and a digest of the whole key. Every name ends in ".lock".

@@ -4,6 +4,7 @@
 #include "jobs/job_record.hpp"
 #include "store/local/directory/access.hpp"
 #include "store/local/directory/file_system.hpp"
+#include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/marks.hpp"
 #include "store/local/history/pauses.hpp"
 #include "store/local/host/user_store.hpp"
@@ -66,6 +67,14 @@ Status HostDirectories::check_place() {
 Status HostDirectories::foresee_place() const {
   if (!is_temporary_directory(state_.path)) KLOCK_CHECK(check_own_account());
   return check_state_directory(state_.path);
+}
+
+Status HostDirectories::check_view_of_users() const {
+  if (geteuid() != 0 || has_accounts() || !has_directory_of_other_user()) return {};
+  return failure(ErrorKind::refused,
+                 std::string("root cannot see the jobs of other users, since ") + k_accounts_directory +
+                     " is missing, or has the wrong owner or mode",
+                 std::string(k_make_accounts) + "; each job shows after its next run");
 }
 
 std::string HostDirectories::text_of_job(const std::string& name) const {

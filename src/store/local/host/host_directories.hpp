@@ -24,6 +24,7 @@ class HostDirectories final : public HostStore {
   Status check_place() override;
   Status foresee_place() const override;
   Status check_earlier_number() const override { return has_view() ? check_earlier_accounts() : Status(); }
+  Status check_view_of_users() const override;
   bool has_view() const override;
   std::vector<UserStore> user_stores(const JobFilter& is_wanted, std::optional<uid_t> user) override;
   std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;

@@ -62,7 +62,8 @@ class HostStore {
   virtual Status check_account() = 0;
   // Likewise, and checks that we may write to the directory. Errors: refused.
   virtual Status check_place() = 0;
-  virtual Status foresee_place() const = 0;  // the errors of check_place(); creates nothing
+  // Likewise, and for the folder of the marks, but creates nothing.
+  virtual Status foresee_place() const = 0;
   // Errors: refused, if the user has marks under an earlier number of the account.
   virtual Status check_earlier_number() const = 0;
   // Errors: refused, if we are root, and other users use the store but have no place to announce their jobs.

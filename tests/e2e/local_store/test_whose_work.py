@@ -6,7 +6,7 @@ import pytest
 from support import each
 from support.accounts import does, rows, state_of, with_env
 from support.each import await_output
-from support.hosts import become
+from support.hosts import other_node
 from support.proc import wait_until
 from support.runner import NOBODY
 from support.users import shell
@@ -101,14 +101,6 @@ def test_root_may_do_the_job_of_a_user_in_a_store_that_they_share(host):
     host.root.env["KLOCK_URL"] = host.nobody.env["KLOCK_URL"] = "local:/var/lib/work/common"
     does(host.nobody, *ONCE, "false", status=1)
     assert statuses_of_root(host) == [0] * 5
-
-
-def other_node(host):
-    """The user nobody with the same home, but with a /run/lock of its own."""
-    node = with_env(host.nobody)
-    node.through = [*host.root.through, "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /run/lock && exec "$@"', "sh",
-                    *become(NOBODY)]
-    return node
 
 
 def test_a_host_with_the_same_home_is_refused_while_the_other_runs_that_batch(host):

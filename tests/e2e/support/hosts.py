@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A host of the test's own as far as the default store goes: a mount namespace with an empty /run/lock. Needs root."""
+import copy
 import os
 import pathlib
 import shutil
@@ -46,3 +47,11 @@ class Host:
 
     def end(self):
         self._keeper.communicate()
+
+
+def other_node(host):
+    """The user nobody with the same home, but with a /run/lock of its own."""
+    node = copy.copy(host.nobody)
+    node.through = [*host.root.through, "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /run/lock && exec "$@"', "sh",
+                    *become(NOBODY)]
+    return node

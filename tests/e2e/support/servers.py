@@ -338,3 +338,14 @@ class Firewall(FalseServer):
                 target.shutdown(socket.SHUT_WR)
         except OSError:
             pass
+
+
+def evict(server):
+    """Makes the server evict a key of a cache, and none of klock's, which all last longer."""
+    client = server.client()
+    client.config_set("maxmemory-policy", "volatile-ttl")
+    client.config_set("maxmemory-samples", 64)  # all keys, or the choice would be random
+    client.set("cache", "x" * 4_000_000, px=10_000)
+    client.config_set("maxmemory", client.info()["used_memory"] - 1_000_000)
+    wait_until(lambda: client.info()["evicted_keys"] > 0, what="an eviction")
+    client.config_set("maxmemory", "1gb")

@@ -261,6 +261,39 @@ class MemoOfAServer:
 
 
 @fact
+class MemoOfAJob:
+    """Only the default store has one. Its marks outlast it."""
+    LINE = "run", "--once", "k", "--once-ttl", "400d", "--job", "salaries", "accounts", "true"
+
+    def make(store):
+        if not store.other_users:
+            return None
+        server = store.start_redis()
+        remote = with_env(store.klock, KLOCK_URL=server.url)
+        do(remote, *MemoOfAJob.LINE)
+        do(remote, "run", "--once", "other", "--job", "taxes", "accounts", "true")
+        if store.klock.run(*MemoOfAJob.LINE).status != 78:
+            raise Lacking
+
+    def check(store, _):
+        if store.other_users:
+            do(store.klock, *MemoOfAJob.LINE, status=78)
+
+
+@fact
+class RefusedStart:
+    def make(store):
+        each.run(store.klock, "a", "--expect", "1h", "true", "{#}", name="numbering")
+        if not jobs(store.klock, "numbering"):
+            raise Lacking
+
+    def check(store, _):
+        assert [run["result"] for run in jobs(store.klock, "numbering")["numbering"]["runs"]] == ["exit 64"]
+        (entry,) = dumps.entries(do(store.klock, "dump", "numbering").out, "job")
+        assert entry["record"].endswith("F")
+
+
+@fact
 class MarkWithLongName:
     """PostgreSQL cuts the name and the key in their columns, and a dump needs them whole."""
     NAME, KEY = "\u00e9" * 80, "\u00fc" * 80

@@ -65,6 +65,11 @@ Status HostDirectories::check_place() {
 }
 
 Status HostDirectories::foresee_place() const {
+  KLOCK_CHECK(foresee_state_directory());
+  return check_state_directory(MarkDirectory(state_).path());
+}
+
+Status HostDirectories::foresee_state_directory() const {
   if (!is_temporary_directory(state_.path)) KLOCK_CHECK(check_own_account());
   return check_state_directory(state_.path);
 }
@@ -267,7 +272,7 @@ Result<bool> HostDirectories::end_spread_pause(const LockName& lock) {
 
 Finding HostDirectories::examine() const {
   const bool is_temporary = is_temporary_directory(state_.path);
-  if (const Status place = foresee_place(); !place)
+  if (const Status place = foresee_state_directory(); !place)
     return {Severity::danger, "state", place.error().what + "; --once, each and pause are refused",
             place.error().hint};
   const std::string hidden = state_.path + "; klock cannot announce it, as ";

@@ -66,6 +66,7 @@ class HostDirectories final : public HostStore {
   }
 
  private:
+  Status foresee_state_directory() const;
   void drop_gone(uid_t uid, std::vector<Announcement>& directories);
   std::set<std::string> expected_elsewhere(uid_t uid) const;
   void note_unread_entry(uid_t uid, const std::string& why);

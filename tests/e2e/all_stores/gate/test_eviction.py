@@ -10,18 +10,7 @@ from support.plain_user import WITHOUT_SCRIPTS, without_scripts
 from support.proc import holds_for, wait_until
 from support.runner import let_go
 from support.sentinels import Sentinels
-from support.servers import FalseServer, answering
-
-
-def evict(server):
-    """Makes the server evict a key of a cache, and none of klock's, which all last longer."""
-    client = server.client()
-    client.config_set("maxmemory-policy", "volatile-ttl")
-    client.config_set("maxmemory-samples", 64)  # all keys, or the choice would be random
-    client.set("cache", "x" * 4_000_000, px=10_000)
-    client.config_set("maxmemory", client.info()["used_memory"] - 1_000_000)
-    wait_until(lambda: client.info()["evicted_keys"] > 0, what="an eviction")
-    client.config_set("maxmemory", "1gb")
+from support.servers import FalseServer, answering, evict
 
 
 def test_a_server_that_may_evict_but_never_has_gives_locks(make_redis, make_klock):
@@ -40,7 +29,7 @@ def test_no_work_starts_after_an_eviction(on_redis, redis, line):
     evict(redis)
     done = shells.run(on_redis, line)
     assert (done.status, done.out) == (78, "") and "noeviction" in done.err and "allow-eviction" in done.err
-    assert on_redis.is_free("n")
+    assert "klock dump" in done.err and on_redis.is_free("n")
 
 
 @pytest.mark.every_case

@@ -2,6 +2,7 @@
 """Work is not silently repeated, and a paused job not started, because the store has changed."""
 import json
 import re
+import shutil
 import signal
 import time
 
@@ -11,7 +12,7 @@ from support.accounts import does, state_of, with_env
 from support.dumps import dump, entries, restore
 from support.every_kind import on
 from support.proc import wait_until
-from support.records import jobs
+from support.records import jobs, story
 from support.rights import KEYS, rights
 from support.runner import NOBODY
 from support.servers import Proxy
@@ -69,7 +70,7 @@ def test_work_that_only_the_default_store_has_marked_is_refused(local, remote, s
     status, out, _ = work(local)
     assert (status, work(remote, "--dry-run")[0]) == (0, 77)
     status, nothing, message = work(remote, "--expect", "1h")
-    assert (status, nothing) == (77, "") and is_empty(server, kind)
+    assert (status, nothing) == (77, "") and story(remote) == ["failed", "exit 77"]
     (finding,) = [one for one in json.loads(remote.run("doctor", "--json").out) if one["subject"] == "move"]
     assert finding["severity"] == "warning" and finding["what"].endswith(": n")
     assert follow(remote, message, "dump" if way_out == "dump" else "(?:once clear|each --clear)") == (way_out == "clear" and work is run)
@@ -107,7 +108,7 @@ def test_a_list_that_grows_into_the_marks_of_the_default_store_starts_no_item(lo
     assert batch(local, items=["old"])[0] == batch(remote)[0] == 0
     before = jobs(remote)["n"]["runs"]
     status, out, message = batch(remote, items=[*map(str, range(5000)), "old"])
-    assert (status, out) == (77, "") and "'old' is marked" in message and jobs(remote)["n"]["runs"] == before
+    assert (status, out) == (77, "") and "'old' is marked" in message and jobs(remote)["n"]["runs"][1:] == before
 
 
 @on("redis")
@@ -166,7 +167,7 @@ def test_work_whose_marks_redis_has_lost_is_refused(remote, server, work, way_ou
     assert [entry["type"] for entry in map(json.loads, backup.splitlines())][-2:] == ["witness", "end"]
     server.client().flushdb()
     status, nothing, message = work(remote, "--expect", "1h")
-    assert (status, nothing, work(remote, "--dry-run")[0]) == (78, "", 78) and server.client().dbsize() == 0
+    assert (status, nothing, work(remote, "--dry-run")[0]) == (78, "", 78) and "allow-eviction" in message
     if way_out == "restore":
         restore(remote, "".join(line for line in backup.splitlines(True) if '"mark"' not in line), status=65)
         assert work(remote)[0] == 78, "only a whole restore ends the refusal"
@@ -257,7 +258,7 @@ def test_a_batch_that_is_killed_or_flushed_halfway_leaves_the_loss_visible(host,
 def test_work_that_a_server_has_marked_is_refused_without_a_url(local, remote, server, work, way_out):
     out = work(remote)[1]
     status, nothing, message = work(local, "--expect", "1h")
-    assert (status, nothing, work(local, "--dry-run")[0]) == (78, "", 78) and f":{server.port}" in message and jobs(local) == {}
+    assert (status, nothing, work(local, "--dry-run")[0]) == (78, "", 78) and f":{server.port}" in message and story(local) == ["failed", "exit 78"]
     does(local, "run", "n", "true")
     assert work(local, key="tomorrow")[:2] == (0, out)
     if way_out == "clear":
@@ -277,3 +278,86 @@ def test_a_user_with_only_the_rights_of_0_7_0_goes_on_working(local, server, wor
     assert work(app)[::2] == (0, "") and work(app) == (0, "", "")
     does(cleaner, "once", "clear", *(["n", "k"] if work is run else ["n:a", "done"]))
     assert work(app)[::2] == (0, "")
+
+
+@on("redis")
+@works
+def test_lost_marks_are_named_before_those_that_the_default_store_still_has(local, remote, server, work):
+    assert work(local)[0] == 0
+    restore(remote, dump(local))
+    assert work(remote) == (0, "", "")
+    server.client().flushdb()
+    status, _, message = work(remote)
+    assert status == 78 and "lost the marks" in message
+
+
+@on("redis")
+@pytest.mark.parametrize("way_out", ["clear", "restore"])
+def test_each_job_of_a_lock_has_its_own_memo(local, remote, server, way_out):
+    def statuses(user):
+        return [run(user, *(["--job", job] if job else []), key=f"{job}:k")[0] for job in ("dump", "vacuum", "")]
+
+    assert statuses(remote) == [0] * 3
+    backup = dump(remote)
+    server.client().flushdb()
+    assert statuses(remote) == statuses(local) == [78] * 3
+    if way_out == "clear":
+        does(local, "once", "clear", "n", "vacuum:k", status=1)
+    else:
+        restore(local, backup)
+    assert statuses(local) == ([78, 0, 78] if way_out == "clear" else [0] * 3)
+
+
+@on("redis")
+def test_a_job_finds_the_memo_of_its_lock_as_0_8_0_has_written_it(remote, server):
+    assert run(remote)[0] == 0
+    server.client().flushdb()
+    assert run(remote, "--job", "j")[0] == 78
+
+
+@on("redis")
+@works
+@pytest.mark.parametrize("life, days", [("400d", [(90, 78), (180, 78), (281, 0)]), ("150d", [(90, 78), (149, 78), (151, 0)])],
+                         ids=["100 days without use", "with its marks"])
+def test_a_refused_start_renews_the_memo_until_it_ends(host, remote, server, wrong_clock, work, life, days):
+    assert work(remote, "--once-ttl", life, key="k")[0] == 0
+    (witness,) = entries(dump(remote), "witness")
+    assert witness["until_ms"] > (time.time() + int(life[:-1]) * 86_400) * 1000
+    server.client().flushdb()
+    for day, status in days:
+        later = {name: shutil.copy(path, host.work).replace(str(host.work), "/var/lib/work") if path.startswith("/") else path
+                 for name, path in wrong_clock(day * 86_400).items()}
+        assert (day, work(with_env(remote, **later), "--once-ttl", life, key="k")[0]) == (day, status)
+
+
+@on("redis")
+def test_a_clear_of_items_without_marks_ends_no_refusal(remote, server):
+    assert batch(remote)[0] == 0
+    server.client().flushdb()
+    assert each.run(remote, "b", "--clear").status == 1 and batch(remote)[0] == 78
+    assert each.run(remote, "", "--clear").status == 0 and batch(remote)[0] == 0
+
+
+@servers
+@pytest.mark.parametrize("work, paused", [(plain, "n"), (named, "db")])
+def test_a_users_dump_takes_roots_pause_of_the_job_or_its_lock_along(host, local, remote, work, paused):
+    assert work(local)[:2] == (0, "ran\n")
+    does(host.root, "pause", paused, "other", "--for", "1h")
+    text = dump(local)
+    assert [pause["name"] for pause in entries(text, "pause")] == [paused]
+    restore(remote, text)
+    assert work(remote)[:2] == (0, "")
+    restore(local, text)
+    does(host.root, "resume", paused)
+    assert work(local)[:2] == (0, "ran\n"), "a restore into the default store makes no copy of it"
+
+
+@servers
+def test_a_paused_file_of_flock_is_refused_until_its_pause_has_moved(local, remote):
+    line = ["flock", "-n", "my file", "echo", "ran"]
+    does(local, *line)
+    does(local, "pause", "./my file", "--for", "1h")
+    assert follow(remote, does(remote, *line, status=77).err, "dump") == 0
+    assert "paused" in does(remote, *line, status=1).err
+    does(remote, "resume", "./my file")
+    assert does(remote, *line).out == "ran\n"

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 // `klock each`: a shared run of NAME, whose work is to dispatch the items (app/each).
+#include "app/dry_run/batch_forecast.hpp"
 #include "app/each/drain.hpp"
 #include "app/each/processes/event_loop.hpp"
 #include "app/each/processes/invocation_guard.hpp"
 #include "app/each/progress_line.hpp"
-#include "app/each/whole_list/preview.hpp"
+#include "app/each/whole_list/whole_list.hpp"
 #include "app/gate/admission.hpp"
 #include "app/gate/checks.hpp"
 #include "app/reports/reporter.hpp"
@@ -135,45 +136,6 @@ Status invocation_steps(Run& run, Gate& gate) {
   return work_under_name(run, gate, *guards);
 }
 
-// A user who may only read can look at a batch too, so of all that a take may refuse, only eviction counts.
-Status foresee_take(Gate& gate) {
-  Start& start = gate.start();
-  LockStore& store = *start.context.store;
-  if (!store.capabilities().may_lose_data) return {};
-  const Status access =
-      store.diagnostics().check_access(start.plan.claims.front(), start.context.deadline(), {});
-  if (access || access.error().kind == ErrorKind::refused) return {};
-  return access;
-}
-
-// Reads the items' states for a dry run or a preview, and passes the stages up to Stage::held.
-Result<StoredList> read_through_gate(Gate& gate) {
-  Start& start = gate.start();
-  const KeptConnection connection(*start.context.store);
-  KLOCK_CHECK(gate.pass(Stage::store));
-  if (start.request.dry_run) KLOCK_CHECK(foresee_take(gate));
-  KLOCK_CHECK(gate.pass(Stage::held));
-  KLOCK_TRY(list, read_stored_list(*start.batch, start.context, move_check_of(start).host_marks_to_check()));
-  start.items = list.findings;
-  return list;
-}
-
-// The states are of use beside a refusal too, unless the marks have not moved.
-Result<int> show_items(Gate& gate) {
-  Start& start = gate.start();
-  KLOCK_TRY(list, read_through_gate(gate));
-  if (list.findings.marked_on_host.empty()) KLOCK_CHECK(print_item_states(*start.batch, start.context, list));
-  KLOCK_CHECK(gate.pass(Stage::items));
-  return k_exit_ok;
-}
-
-Result<int> show_preview(Gate& gate) {
-  Start& start = gate.start();
-  KLOCK_TRY(list, read_through_gate(gate));
-  KLOCK_CHECK(gate.pass(Stage::items));
-  return preview_items(*start.batch, start.context, list, std::move(start.output));
-}
-
 ExitResult exit_with(int status) {
   return {status};
 }
@@ -187,7 +149,7 @@ Result<ExitResult> perform_invocation(const EachRequest& request, Gate& gate) {
   }
   // No signal is blocked yet, so that Ctrl-C ends the wait for a slow list.
   KLOCK_CHECK(gate.pass(Stage::line));
-  if (request.dry_run) return show_items(gate).transform(exit_with);
+  if (request.dry_run) return show_item_states(gate).transform(exit_with);
   if (start.kind == k_clear) return clear_items(*start.batch, context).transform(exit_with);
   if (start.kind == k_preview) return show_preview(gate).transform(exit_with);
   if (!point_stdin_to_nothing()) return system_failure("cannot open /dev/null", errno);

@@ -110,7 +110,7 @@ def test_force_release_says_who_starts_next(anywhere):
 
 def test_a_pause_on_the_default_store_belongs_to_its_user(host):
     assert "only for the user nobody" in host.nobody.run("pause", "n", "--for", "1h").err
-    assert jobs(host.root) == {} and host.root.run("run", "n", "true").status == 0
+    assert host.root.run("jobs").out == "" and host.root.run("run", "n", "true").status == 0
 
 
 def test_a_redlock_needs_a_majority(make_klock, tmp_path, request):

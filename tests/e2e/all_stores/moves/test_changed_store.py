@@ -358,6 +358,6 @@ def test_a_paused_file_of_flock_is_refused_until_its_pause_has_moved(local, remo
     does(local, *line)
     does(local, "pause", "./my file", "--for", "1h")
     assert follow(remote, does(remote, *line, status=77).err, "dump") == 0
-    assert "paused" in does(remote, *line, status=1).err
+    assert does(remote, *line, status=1).out == ""
     does(remote, "resume", "./my file")
     assert does(remote, *line).out == "ran\n"

@@ -89,8 +89,8 @@ class Flock {
   ExitResult report_if_failed(const Result<ExitResult>& end) const {
     // An overdue in klock.toml does not show that the script checks the status.
     if (end && (end->status != k_exit_overdue || !context_.settings.overdue.from_file())) return *end;
-    const int status =
-        end ? end->status : (fallback_ ? fallback_->context() : context_).fail(request_.name, end.error());
+    const Context& context = fallback_ ? fallback_->context() : context_;
+    const int status = end ? end->status : context.fail(request_.name, end.error());
     sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
     lock_for_unchecked_line(request_, file_);
     return {status};

@@ -25,7 +25,8 @@ bool is_printable(std::string_view text, char also) {
 void add_lock(JsonWriter& json, const LockName& lock, const std::string& prefix) {
   const std::string_view rest = std::string_view(lock.key).substr(std::min(prefix.size(), lock.key.size()));
   const bool is_plain = lock.key.starts_with(prefix) && is_stored_word(rest);
-  json.add("name", is_plain ? rest : is_stored_word(lock.name) ? lock.name : "-");
+  const std::string name_beside_key = is_stored_word(lock.name) ? lock.name : "-";
+  json.add("name", is_plain ? rest : name_beside_key);
   if (!is_plain) json.add("lock_key", job_field(lock.key));
 }
 

@@ -76,6 +76,14 @@ Status extend_marks(const Batch& batch, const Context& context, const ItemMarks&
   });
 }
 
+StoredState state_of_item(const ItemMark& mark, const FileState* file, const LockState& lock) {
+  if (mark.is_done) return StoredState::done;
+  // Nobody waits for a file that could not be started anyway.
+  if (file != nullptr && !file->is_regular) return StoredState::pending;
+  if (lock.occupancy != Occupancy::free) return StoredState::running;
+  return lock.pause ? StoredState::paused : StoredState::pending;
+}
+
 // The request holds even if its sender cannot be read.
 ProcessInfo sender_of(const MarkName& request, const Batch& batch, const Context& context) {
   const StoreTurn turn(batch.store_access, context);
@@ -103,16 +111,8 @@ Result<Inspection> inspect_items(const Batch& batch, const Context& context, con
   KLOCK_TRY(marks, read_new_marks_and(drain_request, batch, context, items, interrupt));
   if (drain_request && marks.back().is_done)
     inspection.drained_by = sender_of(*drain_request, batch, context);
-  for (std::size_t i = 0; i < items.size(); ++i) {
-    const LockState& lock = inspection.locks[i];
-    const FileState* const file = batch.file_of(items[i]);
-    // Nobody waits for a file that could not be started anyway.
-    inspection.states.push_back(marks[i].is_done                       ? StoredState::done
-                                : file != nullptr && !file->is_regular ? StoredState::pending
-                                : lock.occupancy != Occupancy::free    ? StoredState::running
-                                : lock.pause                           ? StoredState::paused
-                                                                       : StoredState::pending);
-  }
+  for (std::size_t i = 0; i < items.size(); ++i)
+    inspection.states.push_back(state_of_item(marks[i], batch.file_of(items[i]), inspection.locks[i]));
   inspection.marks = std::move(marks);
   inspection.marks.resize(items.size());
   return inspection;

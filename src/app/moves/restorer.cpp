@@ -227,7 +227,8 @@ Status Restorer::add_hold(const DumpedHold& dumped) {
   ++counts_.holds.all;
   KLOCK_TRY(state, store_.inspect(dumped.lock, context_.deadline(), {}));
   if (has_same_hold(state, dumped, rest)) return {};
-  KLOCK_TRY(is_taken, state.is_in_use() ? false : only_counts_ ? true : take(dumped, rest));
+  const bool is_free = !state.is_in_use();
+  KLOCK_TRY(is_taken, is_free && !only_counts_ ? take(dumped, rest) : is_free);
   ++(is_taken ? counts_.holds.added : counts_.busy_holds);
   if (!is_taken)
     context_.tell(dumped.lock.name,

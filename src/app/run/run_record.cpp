@@ -29,7 +29,8 @@ std::string line_of_failed_start(const Run& run) {
 
 // The text that is stored for a failure. The counts of a batch stay its last line.
 std::string text_of_failure(const Run& run, const Work& work) {
-  std::string text = work.output ? *work.output : records_output(run.settings) ? run.output.tail() : "";
+  std::string text = work.output.value_or("");
+  if (!work.output && records_output(run.settings)) text = run.output.tail();
   if (!run.request.output) return text;
   if (work.end.exec_error) text += "klock: " + stored_text_of_failed_start(*work.end.exec_error) + '\n';
   if (run.output.is_disk_full())
@@ -44,9 +45,9 @@ std::string line_of_work(const Run& run, const Work& work) {
   if (report.outcome == Outcome::skipped || (work.answer && report.outcome == Outcome::interrupted) ||
       !work.has_result)
     return end_line(run, EventKind::released, RunResult::none, {}, report.outcome == Outcome::skipped);
-  const EventKind kind = report.outcome == Outcome::forced ? EventKind::forced
-                         : report.outcome == Outcome::lost ? EventKind::lost
-                                                           : EventKind::released;
+  EventKind kind = EventKind::released;
+  if (report.outcome == Outcome::forced) kind = EventKind::forced;
+  if (report.outcome == Outcome::lost) kind = EventKind::lost;
   return end_line(run, kind, report.exit_status == 0 ? RunResult::succeeded : RunResult::failed,
                   describe_end(work.end));
 }

@@ -78,9 +78,15 @@ std::string pasteable_command(const Batch& batch, ItemIndex item) {
          join(*argv, " ");
 }
 
+// A paused item is still to be done.
+const char* word_for_state(StoredState state) {
+  if (state == StoredState::done) return "done";
+  return state == StoredState::running ? "running" : "pending";
+}
+
 std::string line_of_item(const Batch& batch, const Context& context, ItemIndex item, StoredState state) {
   const bool is_pending = state != StoredState::done && state != StoredState::running;
-  const char* const word = is_pending ? "pending" : state == StoredState::done ? "done" : "running";
+  const char* const word = word_for_state(state);
   const std::string command = is_pending && context.say.verbose() ? pasteable_command(batch, item) : "";
   if (!batch.request.json)
     return word + ('\t' + terminal_safe(batch.texts[item])) + (command.empty() ? "" : '\t' + command) + '\n';
@@ -165,10 +171,9 @@ Result<int> clear_items(const Batch& batch, const Context& context) {
   const std::size_t items = batch.texts.size();
   // An item without a mark says nothing about the others, whose marks may be lost.
   if (cleared > 0 || items == 0) KLOCK_CHECK(waive(context, {batch.names.batch(), batch.key}));
-  KLOCK_CHECK(write_stdout(batch.request.json
-                               ? cleared_json(cleared, items)
-                               : "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +
-                                     (items == 1 ? " item\n" : " items\n")));
+  const std::string text = "cleared " + std::to_string(cleared) + " of " + std::to_string(items) +
+                           (items == 1 ? " item\n" : " items\n");
+  KLOCK_CHECK(write_stdout(batch.request.json ? cleared_json(cleared, items) : text));
   if (cleared > 0 || items == 0) return k_exit_ok;
   context.tell(batch.request.name, "no item has a mark to clear",
                "pass the items and --once as in the line that did the work");

@@ -213,6 +213,15 @@ def test_the_installed_units_need_only_what_is_installed(system, options, prefix
         assert f"\nExecStart={prefix}/bin/klock run " in unit and "KLOCK_CONFIG" not in unit
 
 
+@pytest.mark.parametrize("destdir, made", [("", "1777 0\n" * 2), ("/var/lib/stage", "")])
+def test_an_install_by_root_creates_the_shared_directories_unless_it_is_staged(system, destdir, made):
+    system.quickstart()
+    system.env["DESTDIR"] = destdir
+    script = """mount -t tmpfs none /run/lock && mount -t tmpfs none /var/lib && cmake --install build/release --prefix /var/lib/opt >&2 &&
+                find /run/lock /var/lib -maxdepth 1 -name klock.all -printf '%m %U\\n'"""
+    assert system.run("unshare", "--mount", "sh", "-c", script).stdout == made
+
+
 def test_the_plain_build_needs_no_further_tools_and_obeys_a_packager(system):
     def flags(*options):
         system.run("cmake", "-B", "build", "-DCMAKE_IGNORE_PATH=/usr/bin;/bin;/usr/local/bin", *options)

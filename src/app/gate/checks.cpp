@@ -31,6 +31,24 @@ void plan_invocation(const EachRequest& request, Plan& plan) {
   plan.marks = MarkedWork{{claim.lock, mark_key_of(request)}};
 }
 
+// Checks that the run can wait in a queue, as --latest and --replace must.
+Status check_latest(const RunRequest& request, const Context& context) {
+  if (!request.latest) return {};
+  const std::string option = request.replace ? "--replace" : "--latest";
+  if (context.store->facets().newest == nullptr)
+    return failure(ErrorKind::usage,
+                   option + " does not go with " + context.store->capabilities().name + ": it needs a queue",
+                   "use postgres://, redis:// or redis-sentinel:// for that");
+  const auto& wait = context.settings.wait;
+  if (wait.value != Duration::zero()) return {};
+  const bool is_flag = wait.origin == Origin::flag;
+  return failure(is_flag ? ErrorKind::usage : ErrorKind::config,
+                 option + " does not go with " +
+                     (is_flag ? wait.source() : "the wait of 0 in " + wait.where) +
+                     ": the newest run must wait, or it would be lost",
+                 "to limit the wait, use -w with a time above 0");
+}
+
 Error failed_start(const std::string& program, int error, Hint hint) {
   return {error == ENOENT ? ErrorKind::no_program : ErrorKind::bad_program,
           describe_failed_start(program, error), std::move(hint)};
@@ -70,15 +88,20 @@ Status checks::pipefail(Start& start) {
   return {};
 }
 
+Status checks::values(Start& start) {
+  KLOCK_TRY(plan, make_plan(start.request, start.context));
+  start.plan = std::move(plan);
+  if (start.each != nullptr) plan_invocation(*start.each, start.plan);
+  return {};
+}
+
 Status checks::options(Start& start) {
   if (start.each != nullptr) {
     KLOCK_TRY(names, item_names_of(*start.each, start.context));
     start.item_names.emplace(std::move(names));
   }
-  if (start.kind == k_clear) return {};
-  KLOCK_TRY(plan, make_plan(start.request, start.context));
-  start.plan = std::move(plan);
-  if (start.each != nullptr) plan_invocation(*start.each, start.plan);
+  KLOCK_CHECK(check_latest(start.request, start.context));
+  for (const Claim& claim : start.plan.claims) KLOCK_CHECK(start.context.store->accepts(claim));
   return {};
 }
 

@@ -14,7 +14,8 @@ namespace checks {
 
 Status placeholders(Start& start);  // makes item_line
 Status pipefail(Start& start);
-Status options(Start& start);  // makes plan and item_names
+Status values(Start& start);   // makes plan
+Status options(Start& start);  // makes item_names
 Status standard_output(Start& start);
 Status owner(Start& start);
 Status program(Start& start);

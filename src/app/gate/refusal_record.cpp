@@ -5,6 +5,8 @@
 #include "app/jobs/job_writer.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/marks/typed_spelling.hpp"
+#include "app/nesting/self_deadlock.hpp"
+#include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "util/exit_status.hpp"
 #include "util/random.hpp"
@@ -67,6 +69,14 @@ bool is_work_done(const Start& start, const Context& context, const Claim& claim
   return mark && match_mark(mark->note, work_of_run(start.request, claim.job->name)) == MarkMatch::done;
 }
 
+// Such a run has no results of its own.
+bool is_part_of_callers_run(const Context& context, const Claim& claim) {
+  const std::vector<Token> callers = ancestor_tokens();
+  if (callers.empty() || claim.job->is_named || claim.job->expect) return false;
+  const auto state = context.store->inspect(claim.lock, context.deadline(), {});
+  return state && is_among(state->holders, callers);
+}
+
 bool is_watched(const JobRecord& record, const JobRef& job) {
   const bool has_record = record.first_start_ms || record.is_damaged || record.paused_until_ms > wall_ms();
   return has_record || job.expect > Milliseconds();
@@ -92,12 +102,13 @@ void record_refusal(const Start& start, const Check& check, const Error& error) 
   if (!counts || is_seen || error.is_of_login) return;
 
   const Context context = silent_context(start.context);
-  JobWriter writer(context);
+  // A run that cannot start says so if a full disk costs its result, as any run does.
+  JobWriter writer(is_refused ? context : start.context);
   JobRef& job = *claim->job;
   const auto record = writer.read(job.name);
   if (!record || (check.recorded == Recorded::if_watched && !is_watched(*record, job))) return;
   if (is_job_of_other_user(start, context, *claim) || has_unmoved_pause(start, context, *claim)) return;
-  if (is_refused && is_work_done(start, context, *claim)) return;
+  if (is_refused && (is_work_done(start, context, *claim) || is_part_of_callers_run(context, *claim))) return;
   // A line that cannot run must not change what is expected of the job.
   if (is_refused && record->expect) job.expect.reset();
   writer.append(job.name, failed_start_lines(*claim, exit_status(error.kind), is_refused,

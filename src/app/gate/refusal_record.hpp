@@ -13,13 +13,13 @@ namespace klock {
 //   - another user's job;
 //   - a job whose pause has not moved to the server, since a record there would let it start.
 //
-// Nor is a refusal (is_refusal()) if somebody has seen it on a terminal, or if the work of --once is done.
-// Any other error counts only with Recorded::always.
+// Nor is a refusal (is_refusal()) if somebody has seen it on a terminal, if the work of --once is done, or if
+// the line is nested in a run of the same job. Any other error counts only with Recorded::always.
 //
 // Also renews the memo of the work, whether it records or not.
 //
-// Best effort, and silent. Makes a few requests over a connection of its own, each of a second at most, and
-// ends at the first that gets no answer.
+// Best effort, and silent for a refusal. Makes a few requests over a connection of its own, each of a second
+// at most, and ends at the first that gets no answer.
 void record_refusal(const Start& start, const Check& check, const Error& error);
 
 }  // namespace klock

@@ -20,24 +20,6 @@
 namespace klock {
 namespace {
 
-// Checks that the run can wait in a queue, as --latest and --replace must.
-Status check_latest(const RunRequest& request, const Context& context) {
-  if (!request.latest) return {};
-  const std::string option = request.replace ? "--replace" : "--latest";
-  if (context.store->facets().newest == nullptr)
-    return failure(ErrorKind::usage,
-                   option + " does not go with " + context.store->capabilities().name + ": it needs a queue",
-                   "use postgres://, redis:// or redis-sentinel:// for that");
-  const auto& wait = context.settings.wait;
-  if (wait.value != Duration::zero()) return {};
-  const bool is_flag = wait.origin == Origin::flag;
-  return failure(is_flag ? ErrorKind::usage : ErrorKind::config,
-                 option + " does not go with " +
-                     (is_flag ? wait.source() : "the wait of 0 in " + wait.where) +
-                     ": the newest run must wait, or it would be lost",
-                 "to limit the wait, use -w with a time above 0");
-}
-
 // Returns one claim for each distinct lock, beginning with the claim for NAME.
 Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
@@ -179,13 +161,10 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
   Plan plan;
   KLOCK_TRY(claims, make_claims(request, context));
-  KLOCK_CHECK(check_latest(request, context));
   KLOCK_TRY(pool, Pool::make(request, settings));
   KLOCK_TRY(command, make_command_options(request, settings));
-  for (const Claim& claim : claims) {
-    KLOCK_CHECK(context.store->accepts(claim));
+  for (const Claim& claim : claims)
     await_deferred_release(context, pool ? std::span(pool->items()) : std::span(&claim.lock, 1));
-  }
   plan.claims = std::move(claims);
   plan.pool = std::move(pool);
   plan.command = std::move(command);

@@ -40,7 +40,7 @@ struct Plan {
   bool is_invocation = false;  // of `klock each`, so a guard that still lives has another command
 };
 
-// Errors: usage and config; system (no random numbers).
+// Errors: usage and config, for a name or a value that is not valid; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
 // The parts of make_plan() that say under which job the run of `lock` is recorded, and which lock has the

@@ -10,6 +10,7 @@ import pytest
 from support import each
 from support.accounts import ACCOUNTS, account, does, state_of, with_env
 from support.hosts import other_node
+from support.independent import Independent
 from support.records import jobs
 from support.runner import NOBODY
 from support.servers import evict
@@ -87,7 +88,17 @@ with_parts("the file of flock cannot be opened or locked", "flock", "cannot open
 with_parts("a setting is wrong, or has got lost", ALL, "missing.toml", False, options="--config missing.toml")
 with_parts("the command's placeholders are wrong", "each", "{#}", command="/bin/echo ran '{#}'")
 with_parts("the string of -c cannot get pipefail", "run each", "grep -q", command="-c 'ls | grep -q x; echo ran | cat'")
-with_parts("the name or the options do not fit each other or the store", ALL, "--wait-replicas", options="--wait-replicas 1")
+with_parts("a name or the value of an option is not valid", ALL, "no such signal", False, options="--signal NONE")
+with_parts("the options do not fit each other or the store", "run", "--latest", options="--latest -n")
+
+
+@scene("the options do not fit each other or the store", "run each", "does not go with")
+def store_without_marks(place):
+    site = Independent(place.fixture("tmp_path"), 3)
+    place.fixture("request").addfinalizer(site.end)
+    place.become(with_env(place.local, KLOCK_URL=site.url))
+
+
 with_parts("the next start would empty the file of >", "run each", "results.csv", is_foreseen=False, command="/bin/echo ran >results.csv")
 
 

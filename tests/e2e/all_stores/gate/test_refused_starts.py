@@ -138,3 +138,10 @@ def test_a_file_that_flock_cannot_open_fails_the_job_of_its_path(local):
     shell(local, "mkdir locks; klock flock locks/f true; rm -r locks")
     does(local, "flock", "locks/f", "true", status=66)
     assert story(local, "/var/lib/work/locks/f") == ["failed", "exit 0", "exit 66"]
+
+
+@on("default", "redis")
+def test_a_refused_nested_run_of_its_callers_lock_is_recorded_only_as_a_job_of_its_own(user):
+    for job in "", "--job inner --expect 1h":
+        does(user, "run", "n", "-c", f"klock run --once k {job} n date >{PRIVATE}; test $? = 64")
+    assert story(user) == ["ok", "exit 0", "exit 0"] and story(user, "inner") == ["failed", "exit 64"]

@@ -158,6 +158,9 @@ JobRecord parse_job(std::string_view text) {
   };
   record.has_only_refusals = std::ranges::any_of(lines, &JobLine::is_refusal) &&
                              std::ranges::none_of(lines, is_of_work) && record.open.empty();
+  for (const JobLine& line : lines)
+    if (!line.is_refusal && line.kind != JobLine::Kind::pause && line.kind != JobLine::Kind::dismissal)
+      record.last_run_ms = line.at_ms;
   record.is_batch = summary.invocation.has_value();
   if (summary.first) record.first_start_ms = start_in_line(lines[*summary.first]);
   if (summary.pause) {

@@ -60,8 +60,9 @@ struct JobRecord {
   std::optional<std::int64_t> paused_until_ms = 0;
   // These two are from the last line. That of a pause counts only in a record without other lines.
   std::int64_t changed_ms = 0;
-  std::string key;          // of the lock; empty for a run with --job
-  bool is_damaged = false;  // the last line cannot be read
+  std::string key;               // of the lock; empty for a run with --job
+  bool is_damaged = false;       // the last line cannot be read
+  std::int64_t last_run_ms = 0;  // like `changed_ms`, but refusals do not count
 };
 
 // Never fails: lines that cannot be read are left out.

@@ -36,7 +36,7 @@ bool knows_job(const JobRecord& record) {
 bool wins_over(const std::string& dumped, const std::string& stored) {
   const JobRecord ours = parse_job(dumped), theirs = parse_job(stored);
   if (!knows_job(ours)) return stored.empty();
-  return !knows_job(theirs) || ours.changed_ms > theirs.changed_ms;
+  return !knows_job(theirs) || ours.last_run_ms > theirs.last_run_ms;
 }
 
 // The marks of these witnesses have come to this host, so lines without a URL may use them.

@@ -145,3 +145,14 @@ def test_a_refused_nested_run_of_its_callers_lock_is_recorded_only_as_a_job_of_i
     for job in "", "--job inner --expect 1h":
         does(user, "run", "n", "-c", f"klock run --once k {job} n date >{PRIVATE}; test $? = 64")
     assert story(user) == ["ok", "exit 0", "exit 0"] and story(user, "inner") == ["failed", "exit 64"]
+
+
+@on("redis")
+def test_a_refusal_does_not_make_the_old_record_of_a_moved_job_the_newer_one(local, user):
+    assert each.run(local, "a", "true").status == 0
+    restore(user, dump(local))
+    assert each.run(user, "ab", "--expect", "1h", "false").status == 123
+    assert each.run(local, "ab", "true").status == 78
+    before = jobs(user)
+    restore(user, dump(local))
+    assert jobs(user) == before and before["n"]["expect_ms"] == 3_600_000

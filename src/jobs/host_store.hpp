@@ -43,12 +43,13 @@ inline constexpr Milliseconds k_longest_unused_memo = std::chrono::days(100);
 
 // The last key that this host has marked or found on a server, for one job of a lock.
 struct Memo {
-  std::string job;  // of --job; "" for the lock's own job, and in each memo of 0.8.0
+  std::string job;  // of --job; "" for the lock's own job
   std::string key;
   std::string store;                    // LockStore::describe() of the server
   std::string witness;                  // its id; see app/moves/witness.hpp
   std::int64_t until_wall_ms = 0;       // the end of the marks
-  std::int64_t kept_until_wall_ms = 0;  // the end of the memo; only memo() sets it
+  std::int64_t kept_until_wall_ms = 0;  // the end of the memo; only memo() sets it, and the next
+  bool is_of_other_job = false;         // of the lock; `job` is the one that has asked
 };
 using MemoFilter = std::function<bool(const Memo&)>;  // it gets no Memo::job
 
@@ -83,7 +84,10 @@ class HostStore {
 
   // These three concern only our own directory, and do nothing without one. A memo that cannot be read is
   // none.
-  virtual std::optional<Memo> memo(const LockName& lock, const std::string& job) const = 0;
+
+  // The memo for the key of `work`: that of `job`, or else the last of the lock, or that of the lock's own
+  // job.
+  virtual std::optional<Memo> memo(const MarkName& work, const std::string& job) const = 0;
   virtual void set_memo(const LockName& lock, const Memo& memo) const = 0;
   // Reads the names of all memos.
   virtual void remove_memos(const std::set<std::string>& lock_keys, const MemoFilter& is_wanted) const = 0;

@@ -61,8 +61,7 @@ Status add_unmoved_jobs(const Context& context, const std::vector<MarkOfLock>& m
 MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(context), work_(std::move(work)) {
   if (!is_on_server_) {
     const HostStore* const host = context.store->facets().host;
-    if (work_.key && host != nullptr && !context.settings.url_text.given())
-      memo_ = find_memo(*host, marked_work());
+    if (work_.key && host != nullptr && !context.settings.url_text.given()) memo_ = memo_in(*host);
     return;
   }
   for (const auto& lock : {std::optional(work_.lock), work_.job_lock}) {
@@ -74,9 +73,13 @@ MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(contex
   if (!work_.key) return;
   if (!host_) host_ = host_context(context);
   if (context.store->capabilities().may_lose_data && !context.settings.allow_eviction.value)
-    memo_ = find_memo(*host_->store->facets().host, marked_work());
+    memo_ = memo_in(*host_->store->facets().host);
   if (memo_ && memo_->store != context.store->describe()) memo_.reset();
   may_be_marked_ = work_.may_be_marked_on_host(*host_);
+}
+
+std::optional<Memo> MoveCheck::memo_in(const HostStore& host) const {
+  return host.memo({work_.lock, *work_.key}, work_.job_lock ? work_.job : "");
 }
 
 // --key goes with only one name.

@@ -55,7 +55,7 @@ class MoveCheck {
     bool has_witness_of_memo = false;
   };
 
-  MarkedWork marked_work() const { return {{work_.lock, *work_.key}, work_.job_lock ? work_.job : ""}; }
+  std::optional<Memo> memo_in(const HostStore& host) const;
   Result<ServerRecords> read_records(Interrupt interrupt) const;
   Status unless_denied(const Error& error);
   Status refuse_if_pending(Error refusal, Interrupt interrupt);

@@ -21,7 +21,7 @@ Duration slack_of(Duration life) {
 bool is_up_to_date(const Memo& memo, Duration life) {
   const Duration kept = std::min<Duration>(life, k_longest_unused_memo);
   const bool is_kept_too_long = memo.kept_until_wall_ms > wall_ms_after(k_longest_unused_memo);  // by 0.8.0
-  return memo.until_wall_ms >= wall_ms_after(life - slack_of(life)) &&
+  return !memo.is_of_other_job && memo.until_wall_ms >= wall_ms_after(life - slack_of(life)) &&
          memo.kept_until_wall_ms >= wall_ms_after(kept - slack_of(kept)) && !is_kept_too_long;
 }
 
@@ -32,19 +32,10 @@ MarkOfLock new_record(const MarkName& name, Duration life, MarkNote note = {}) {
 
 }  // namespace
 
-std::optional<Memo> find_memo(const HostStore& host, const MarkedWork& work) {
-  const auto memo_of = [&](const std::string& job) {
-    auto memo = host.memo(work.name.lock, job);
-    return memo && memo->key == work.name.key ? memo : std::nullopt;
-  };
-  auto own = memo_of(work.job);
-  return own || work.job.empty() ? own : memo_of({});
-}
-
 void renew_memo(const Context& context, const MarkedWork& work) {
   const Context host = host_context(context);
   const HostStore& store = *host.store->facets().host;
-  const auto memo = find_memo(store, work);
+  const auto memo = store.memo(work.name, work.job);
   if (memo && !is_up_to_date(*memo, Milliseconds(memo->until_wall_ms - wall_ms())))
     store.set_memo(work.name.lock, *memo);
 }
@@ -61,9 +52,8 @@ void WitnessWriter::keep(const Context& context, Instant deadline, Interrupt int
 }
 
 bool WitnessWriter::has_current_memo(const Context& context) const {
-  const auto memo = host_context(context).store->facets().host->memo(work_.lock, job_);
-  return memo && memo->key == work_.key && memo->store == context.store->describe() &&
-         is_up_to_date(*memo, *life_);
+  const auto memo = host_context(context).store->facets().host->memo(work_, job_);
+  return memo && memo->store == context.store->describe() && is_up_to_date(*memo, *life_);
 }
 
 // Whether the witness that we have seen before is gone.
@@ -111,9 +101,8 @@ void WitnessWriter::write_memo(const Context& context) const {
   if (!is_stored_) return;
   const Context host = host_context(context);
   HostStore& store = *host.store->facets().host;
-  const auto old = store.memo(work_.lock, job_);
-  const bool is_same =
-      old && old->key == memo_->key && old->store == memo_->store && old->witness == memo_->witness;
+  const auto old = store.memo(work_, job_);
+  const bool is_same = old && old->store == memo_->store && old->witness == memo_->witness;
   if (!is_same || !is_up_to_date(*old, Milliseconds(memo_->until_wall_ms - wall_ms())))
     store.set_memo(work_.lock, *memo_);
 }

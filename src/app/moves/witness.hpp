@@ -22,9 +22,6 @@ struct MarkedWork {
   std::string job = {};  // see Memo
 };
 
-// The memo of `work` in the default store `host`: that of its job, or else that of its lock, if it is for the
-// same key.
-std::optional<Memo> find_memo(const HostStore& host, const MarkedWork& work);
 // For a start that is refused, so that its memo does not end for lack of use. Best effort.
 void renew_memo(const Context& context, const MarkedWork& work);
 

@@ -30,8 +30,8 @@ class HostDirectories final : public HostStore {
   std::vector<OtherMarks> other_marks(const std::vector<MarkName>& marks, bool of_all_users) override;
   std::vector<MissingDirectory> take_missing() override;
   std::optional<Pause> binding_pause_of_root(const LockName& lock) const override;
-  std::optional<Memo> memo(const LockName& lock, const std::string& job) const override {
-    return read_memo(state_, lock.key, job);
+  std::optional<Memo> memo(const MarkName& work, const std::string& job) const override {
+    return read_memo(state_, work, job);
   }
   void set_memo(const LockName& lock, const Memo& memo) const override { write_memo(state_, lock.key, memo); }
   void remove_memos(const std::set<std::string>& lock_keys, const MemoFilter& is_wanted) const override {

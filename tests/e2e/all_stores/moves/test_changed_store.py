@@ -293,9 +293,10 @@ def test_lost_marks_are_named_before_those_that_the_default_store_still_has(loca
 
 @on("redis")
 @pytest.mark.parametrize("way_out", ["clear", "restore"])
-def test_each_job_of_a_lock_has_its_own_memo(local, remote, server, way_out):
+@pytest.mark.parametrize("names", [("dump", "vacuum", ""), ("", "vacuum", "dump")], ids=["own job last", "own job first"])
+def test_each_job_of_a_lock_has_its_own_memo(local, remote, server, way_out, names):
     def statuses(user):
-        return [run(user, *(["--job", job] if job else []), key=f"{job}:k")[0] for job in ("dump", "vacuum", "")]
+        return [run(user, *(["--job", job] if job else []), key=f"{job}:k")[0] for job in names]
 
     assert statuses(remote) == [0] * 3
     backup = dump(remote)
@@ -309,10 +310,12 @@ def test_each_job_of_a_lock_has_its_own_memo(local, remote, server, way_out):
 
 
 @on("redis")
-def test_a_job_finds_the_memo_of_its_lock_as_0_8_0_has_written_it(remote, server):
-    assert run(remote)[0] == 0
+@pytest.mark.every_case
+@pytest.mark.parametrize("before, after", [([], ["--job", "j"]), (["--job", "j"], []), (["--job", "j"], ["--job", "renamed"])])
+def test_the_last_memo_of_a_lock_counts_for_any_job(remote, server, before, after):
+    assert run(remote, *before)[0] == 0
     server.client().flushdb()
-    assert run(remote, "--job", "j")[0] == 78
+    assert run(remote, *after)[0] == 78
 
 
 @on("redis")

@@ -80,13 +80,14 @@ void add_entry(JsonWriter& json, const DumpedMark& dumped, const std::string& pr
   add_owner(json, mark.who);
   if (mark.is_fixed) json.add_flag("fixed", true);
   if (dumped.kind == MarkKind::preview) json.add_flag("preview", true);
+  if (mark.binds_all_users) json.add_flag("of_root", true);
   json.add_note(mark.note);
 }
 
 std::optional<DumpEntry> read_mark(const StoredJson& json, MarkKind kind, LockName lock) {
   Mark mark{
       json.text("key"),   read_owner(json), read_time(json, "since_ms"), {}, read_time(json, "until_ms"),
-      json.flag("fixed"), json.note()};
+      json.flag("fixed"), json.note(),      json.flag("of_root")};
   const MarkNote& note = mark.note;
   const std::string plain_part = note.file + note.mtime + note.digest + note.work + note.argv;
   if (mark.until_wall_ms == 0 || (kind != MarkKind::pause && !is_stored_word(mark.key)) ||

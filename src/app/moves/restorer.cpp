@@ -7,6 +7,8 @@
 #include "jobs/host_store.hpp"
 #include "util/random.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 namespace klock {
@@ -47,14 +49,6 @@ void remove_memos_of(const std::vector<DumpedMark>& witnesses, const HostStore& 
     ids.insert(one.witness().id);
   }
   host.remove_memos(lock_keys, [&](const Memo& memo) { return ids.contains(memo.witness); });
-}
-
-// Whether the pause is one of root's that binds us in the default store `host` already. Root could not end a
-// copy.
-bool is_pause_of_root(const DumpedMark& dumped, const HostStore* host) {
-  const auto present = host != nullptr ? host->binding_pause_of_root(dumped.lock) : std::nullopt;
-  return present && present->since_wall_ms == dumped.mark.since_wall_ms &&
-         present->who.pid == dumped.mark.who.pid;
 }
 
 // Whether `state` has that hold, from an earlier restore or because the dump is of this store.
@@ -175,7 +169,8 @@ Status Restorer::add_pause(const DumpedMark& dumped) {
   const Pause& pause = dumped.mark;
   if (time_until(pause.until_wall_ms) <= Milliseconds()) return {};
   ++counts_.pauses.all;
-  if (is_pause_of_root(dumped, store_.facets().host)) return {};
+  // A user's copy would be a pause that root cannot end.
+  if (pause.binds_all_users && store_.facets().host != nullptr && geteuid() != 0) return {};
   KLOCK_TRY(state, store_.inspect(dumped.lock, context_.deadline(), {}));
   if (state.pause && state.pause->binds_all_users) state.pause.reset();
   const Milliseconds stored =

@@ -136,7 +136,7 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
     std::vector<Finding> findings = examine_directory(*directory_);
     if (host_) findings.push_back(host_->examine());
     if (const Status view = host_ ? host_->check_view_of_users() : Status(); !view)
-      findings.push_back({Severity::warning, "users", view.error().what, view.error().hint});
+      findings.push_back({Severity::warning, "users' jobs", view.error().what, view.error().hint});
     for (const auto& fault :
          {events_.examine(), statistics_.examine(), jobs_.examine(), marks_.directory().examine()})
       if (fault) findings.push_back(*fault);

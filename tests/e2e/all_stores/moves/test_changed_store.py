@@ -350,8 +350,8 @@ def test_a_users_dump_takes_roots_pause_of_the_job_or_its_lock_along(host, local
     assert [pause["name"] for pause in entries(text, "pause")] == [paused]
     restore(remote, text)
     assert work(remote)[:2] == (0, "")
-    restore(local, text)
     does(host.root, "resume", paused)
+    restore(local, text)
     assert work(local)[:2] == (0, "ran\n"), "a restore into the default store makes no copy of it"
 
 

@@ -32,8 +32,8 @@ class WitnessWriter {
  public:
   explicit WitnessWriter(const MarkedWork& work) : work_(work.name), job_(work.job) {}
 
-  // The server has marks of the work, which last for `life`. Unless they `may_be_new` or extended, a memo
-  // that is up to date spares all requests.
+  // The server has marks of the work, which last for `life`. `may_be_new`: they may just have been set or
+  // extended. Otherwise a memo that is up to date spares all requests.
   void note_marks(Duration life, bool may_be_new);
   // Whether those marks need keep(): at first, and again at least a minute after it has returned.
   bool is_due() const { return life_ && BootClock::now() >= next_keep_; }

@@ -73,7 +73,8 @@ def test_nothing_is_flushed_without_a_mark_or_with_no_sync(odd, line):
 @on("local")
 def test_a_disk_with_finished_items_can_be_unmounted_once_its_own_flush_is_over(odd):
     with_disk(odd)
-    line = ": >disk/a; echo disk/a | klock each n true & until test -s flushing && umount -q disk; do sleep 0.02; done; : >flushed; wait $!"
+    line = (": >disk/a; echo disk/a | klock each n true & "
+            "until test -s flushing && umount disk 2>/dev/null; do sleep 0.02; done; : >flushed; wait $!")
     done = shells.run(odd, line, timeout=40)
     assert (done.status, done.err) == (0, "")
 

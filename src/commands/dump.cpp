@@ -42,12 +42,7 @@ class Dump {
     if (marks_ != nullptr) allow_time_for_lists();
     KLOCK_CHECK(add_holds());
     allow_time_for_lists();
-    // The records come first, so that a run that is open there and not dead in `jobs` has had its hold.
-    KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
-    KLOCK_TRY(jobs, read_jobs(context_, [this](const std::string& name) { return is_wanted_name(name); }));
-    KLOCK_CHECK(add_unscanned_pauses(jobs));
-    KLOCK_CHECK(add_pauses_of_root(jobs));
-    KLOCK_CHECK(add_jobs(tidied(std::move(stored)), dead_runs(jobs)));
+    KLOCK_CHECK(add_jobs_with_pauses());
     if (has_witnesses_) KLOCK_CHECK(add_marks(true));
     KLOCK_CHECK(write_stdout(text_ + last_line_of_dump(entries_)));
     return status_;
@@ -85,6 +80,15 @@ class Dump {
     ++entries_;
     text_ += dump_line(entry, prefix_);
     return text_.size() < k_dump_bytes_per_write ? Status() : write_stdout(std::exchange(text_, {}));
+  }
+
+  Status add_jobs_with_pauses() {
+    // The records come first, so that a run that is open there and not dead in `jobs` has had its hold.
+    KLOCK_TRY(stored, store_.facets().jobs->read_jobs({}, context_.deadline(), {}));
+    KLOCK_TRY(jobs, read_jobs(context_, [this](const std::string& name) { return is_wanted_name(name); }));
+    KLOCK_CHECK(add_unscanned_pauses(jobs));
+    KLOCK_CHECK(add_pauses_of_root(jobs));
+    return add_jobs(tidied(std::move(stored)), dead_runs(jobs));
   }
 
   Status add_holds() {

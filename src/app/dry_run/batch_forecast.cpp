@@ -12,8 +12,7 @@ namespace {
 Status foresee_take(Start& start) {
   LockStore& store = *start.context.store;
   if (!store.capabilities().may_lose_data) return {};
-  const Status access =
-      store.diagnostics().check_access(start.plan.claims.front(), start.context.deadline(), {});
+  Status access = store.diagnostics().check_access(start.plan.claims.front(), start.context.deadline(), {});
   if (access || access.error().kind == ErrorKind::refused) return {};
   if (access.error().kind != ErrorKind::evicting) return access;
   start.take_error = access.error();

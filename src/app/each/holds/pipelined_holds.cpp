@@ -333,7 +333,10 @@ void PipelinedHolds::on_checked(Round& round, HoldId id, Hold::Extend extend, Re
   auto& renewed = std::get<Renewed>(*renewal);
   if (extends) {
     entry.lock.lease.deadline = renewed.deadline;
-    plan_renewal(entry, next_renewal(entry.lock.lease, ttl_, round.begun));
+    // A round may send the renewal long after its begin, and counting from that would crowd a narrow link.
+    const Lease as_renewed{
+        .acquired_at = BootClock::now(), .deadline = renewed.deadline, .joined = entry.lock.lease.joined};
+    plan_renewal(entry, first_renewal(as_renewed, ttl_));
   }
   if (is_own || (extends && has_leases_)) tell(id, Confirmed{entry.lock.lease.deadline});
   if (is_own && tries_.note_try(round.begun, nullptr)) tell(id, Recovered{});

@@ -7,6 +7,7 @@
 #include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
+#include "store/ignored_pauses.hpp"
 #include "store/open.hpp"
 #include "store/unlocked_store.hpp"
 #include "supervise/signals.hpp"
@@ -143,7 +144,9 @@ Context reopen_context(const Context& context) {
 }
 
 std::unique_ptr<LockStore> open_host_store(const Context& context) {
-  return open_recorded_store(LocalUrl{}, context.settings, context.say);
+  auto store = open_recorded_store(LocalUrl{}, context.settings, context.say);
+  if (context.ignored_pauses.empty()) return store;
+  return ignore_present_pauses(std::move(store), context.ignored_pauses);
 }
 
 Context host_context(const Context& context) {

@@ -23,7 +23,8 @@ struct Context {
   std::unique_ptr<LockStore> store;
   RawValues store_options = {};  // the options of the command line that lead to `store`; no secrets
   SettingsList settings_list = {};
-  std::optional<uid_t> other_user = {};  // whose jobs `store` shows, if not the caller's; see app/users
+  std::optional<uid_t> other_user = {};       // whose jobs `store` shows, if not the caller's; see app/users
+  std::vector<LockName> ignored_pauses = {};  // the locks of --ignore-pause; see app/locking/ignore_pause.hpp
 
   // These print "NAME: what (store); hint" through `say`; explain() does so only with -v.
   void tell(const std::string& name, const std::string& what, const std::string& hint = {}) const;
@@ -53,7 +54,7 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
 // A copy of `context` with a store object of its own, for a forked process. It repeats no warning.
 Context reopen_context(const Context& context);
 
-// Opens the local store, with the same event logging as the store of `context`.
+// Opens the local store, with the same event logging and --ignore-pause as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
 
 // A copy of `context` for the default store, as with --url local:.

@@ -38,6 +38,7 @@ struct RunRequest : LockRequest {
   std::optional<Duration> expect = {};     // see JobRef
   std::optional<std::string> job = {};     // --job, checked and in its normal spelling
   std::optional<std::string> output = {};  // --output
+  bool ignore_pause = false;
   bool dry_run = false;
   bool json = false;  // for the report of --dry-run
 };
@@ -77,6 +78,13 @@ struct FlockRequest : RunRequest {
   bool unlock = false;   // -u: unlock instead of locking
   bool close = false;    // -o: the command does not inherit the locked descriptor
   bool verbose = false;  // --verbose, as flock(1) has it
+
+  // The run of the lock that the file has in the store.
+  RunRequest named(std::string lock) const {
+    RunRequest run = static_cast<const RunRequest&>(*this);
+    run.name = std::move(lock);
+    return run;
+  }
 
   // `flock FD` without -n or -w cannot fail under flock(1), so many scripts ignore its status.
   bool may_be_unchecked() const { return !wait && command.empty() && !shell_command; }

@@ -110,6 +110,8 @@ Result<FlockRequest> flock_request(const ParsedWords& words) {
   if (is_given(words, "nonblocking") || is_given(words, "nb")) request.wait = Duration::zero();
   KLOCK_CHECK(take_flock_operands(words, request));
   KLOCK_CHECK(add_job_options(words, request));
+  if (request.ignore_pause && request.command.empty() && !request.shell_command)
+    return usage_error("--ignore-pause needs a command");
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
   if (request.dry_run && request.unlock) return usage_error("--dry-run does not go with --unlock");

@@ -90,6 +90,7 @@ Status add_job_options(const ParsedWords& words, RunRequest& request) {
   for (const std::string option : {"expect", "job", "output"})
     if (is_given(words, option) && request.command.empty() && !request.shell_command)
       return usage_error("--" + option + " needs a command, whose status tells of the success");
+  request.ignore_pause = is_given(words, "ignore-pause");
   KLOCK_TRY(expect, duration_of(words, "expect"));
   request.expect = expect;
   request.output = value_of(words, "output");

@@ -30,6 +30,8 @@ constexpr Option k_options[] = {
      .uses = {{"run", Heading::waiting, 6, "wait, but skip the command if a newer run with this option arrives meanwhile"}}},
     {.name = "replace", .one_of = "newest",
      .uses = {{"run", Heading::waiting, 7, "like --latest, but also stop a running command that was started with --replace"}}},
+    {.name = "ignore-pause",
+     .uses = {{"run, each, flock", Heading::waiting, 8, "start although the job is paused; the pause stays for all other starts"}}},
     {.name = "once", .value = a_text("KEY", "key"),
      .uses = {{"run", Heading::once, 1, "skip the command if it has already succeeded with this KEY, such as a date",
                "skip if this key is marked done"},

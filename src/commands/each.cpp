@@ -8,6 +8,7 @@
 #include "app/each/whole_list/whole_list.hpp"
 #include "app/gate/admission.hpp"
 #include "app/gate/checks.hpp"
+#include "app/locking/ignore_pause.hpp"
 #include "app/reports/reporter.hpp"
 #include "commands/commands.hpp"
 #include "config/values/duration.hpp"
@@ -171,6 +172,8 @@ int each(const EachRequest& request) {
     settings.once_ttl.value = k_longest_mark_life;
   // Only the store knows which items are done.
   if (wants_fallback(settings)) settings.if_unavailable.value = IfUnavailable::fail;
+  apply_ignore_pause(request, *context);
+  note_ignored_pauses(*context);
   Gate gate(request, *context);
   const auto end = perform_invocation(request, gate);
   if (!end) return gate.refuse(end.error());

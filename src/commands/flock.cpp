@@ -6,6 +6,7 @@
 #include "app/gate/gate.hpp"
 #include "app/jobs/output_file.hpp"
 #include "app/locking/fallback.hpp"
+#include "app/locking/ignore_pause.hpp"
 #include "app/locking/make_claim.hpp"
 #include "app/locking/overdue.hpp"
 #include "app/nesting/self_deadlock.hpp"
@@ -14,6 +15,7 @@
 #include "app/wait/wait_progress.hpp"
 #include "app/wait/waiting.hpp"
 #include "commands/commands.hpp"
+#include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
 #include "holder/identity.hpp"
 #include "proc/file_locks.hpp"
@@ -197,7 +199,7 @@ class Flock {
     claim.min_hold = context_.settings.min_hold.value;
     claim.ancestors = ancestor_tokens();
     claim.passes_queue = invocation.passes_queue();
-    claim.changes_mode = invocation.changes_mode();
+    claim.ignores_pause = invocation.changes_mode();
     claim.who = describe_self(shell_.name, {});
     if (shell_.pid != 0) claim.who.pid = shell_.pid;
     KLOCK_CHECK(context_.store->accepts(claim));
@@ -287,6 +289,10 @@ int flock_command(const FlockRequest& request) {
   // With a store of this host only, the file's lock does the excluding, so a missing record is simply
   // restored.
   if (context->store->capabilities().host_only) settings.on_gone.value = OnGone::reclaim;
+  if (request.ignore_pause) {
+    apply_ignore_pause(request.named(flock_name(file->path().value_or(""))), *context);
+    note_ignored_pauses(*context);
+  }
   const ExitResult end = Flock(request, *context, *file).go();
   context->settings_list.show();
   if (end.die_of != 0) die_of(end.die_of);

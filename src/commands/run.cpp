@@ -3,6 +3,7 @@
 // steps.
 #include "app/dry_run/dry_run.hpp"
 #include "app/gate/admission.hpp"
+#include "app/locking/ignore_pause.hpp"
 #include "commands/commands.hpp"
 #include "journal/outcome_file.hpp"
 
@@ -68,8 +69,9 @@ int run(const RunRequest& request) {
   if (request.dry_run) return dry_run(request);
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, request.name, signals.error());
-  const auto context = open_context(request.flags, "run", request.key.has_value());
+  auto context = open_context(request.flags, "run", request.key.has_value());
   if (!context) return conclude_without_settings(request, context.error());
+  apply_ignore_pause(request, *context);
   Gate gate(request, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, gate.start().plan,
                                          [&](Run& run) { return run_steps(run, gate); });

@@ -110,7 +110,8 @@ struct Claim {
   // For Mode::shared, in a store with leases: an exclusive hold that lasts only for one joined run, our
   // ancestor, becomes a shared hold.
   bool downgrades = false;
-  bool changes_mode = false;  // the claim follows its owner's hold in another mode, and so ignores a pause
+  // The store applies no pause to the claim, not even root's, and does not refuse it for evicting keys.
+  bool ignores_pause = false;
   std::size_t earlier_locks = 0;  // how many locks of --also this process takes before this one
   std::size_t queues = 1;         // in how many queues this process waits for the first free item of --one-of
   ConnectionUse connection = ConnectionUse::own;

@@ -24,6 +24,18 @@ EmptyFacets& empty_facets() {
 
 }  // namespace
 
+Status LockStore::check_eviction(const Claim& claim, Instant deadline, Interrupt interrupt) {
+  Status access = diagnostics().check_access(claim, deadline, interrupt);
+  if (!access && access.error().kind == ErrorKind::refused) return {};
+  return access;
+}
+
+Result<std::optional<Pause>> LockStore::pause_of(const LockName& lock, Instant deadline) {
+  MarkStore* const marks = facets().marks;
+  if (marks == nullptr) return std::nullopt;
+  return marks->mark(lock, k_pause_key, deadline);
+}
+
 Status LockStore::accepts(const Claim& claim) const {
   const Capabilities& can = capabilities_;
   const auto refuse = [&](const std::string& option, const char* why) {

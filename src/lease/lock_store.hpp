@@ -89,6 +89,10 @@ class LockStore {
   // For messages: the URL without any secret.
   virtual std::string describe() const = 0;
 
+  // Whether the store would refuse `claim` because it evicts keys. A user who may not ask passes. Errors:
+  // evicting; the store's, except refused.
+  Status check_eviction(const Claim& claim, Instant deadline, Interrupt interrupt);
+
   // Neither acquire() nor attach() contacts the store. attach() gives the hold that has the claim's token,
   // whatever its mode, to a process that has not acquired it: a script, or the guard once klock is dead.
   virtual std::unique_ptr<Acquisition> acquire(Claim claim) = 0;
@@ -106,6 +110,10 @@ class LockStore {
   // each. A store overrides it to save work, as every waiter of --one-of polls up to 256 locks.
   virtual Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                       Interrupt interrupt);
+
+  // LockState::pause, for a user who may take locks, and so read marks, but perhaps not inspect locks. A
+  // store without marks gives nullopt.
+  virtual Result<std::optional<Pause>> pause_of(const LockName& lock, Instant deadline);
 
   // Every lock of this store (of this prefix) that is held, cooling down or waited for and whose name matches
   // the shell pattern (fnmatch(3); empty: all), sorted by name. Cost grows with the locks, not with the

@@ -30,7 +30,7 @@ BELOW = {
     "store/redlock": ["store/redis", "jobs", "lease", "config", "util"],
     "store/rules": ["lease", "util"],
     "store/postgres": ["store/rules", "net", "jobs", "lease", "config", "util"],
-    "store": ["store/local", "store/redis", "store/redlock", "store/postgres", "lease", "config", "util"],
+    "store": ["store/local", "store/redis", "store/redlock", "store/postgres", "jobs", "lease", "config", "util"],
     "app": ["store", "journal", "output", "flock", "supervise", "holder", "jobs", "lease", "config", "proc", "util"],
     "commands": ["app", "journal", "output", "flock", "supervise", "holder", "jobs", "lease", "config", "proc", "util"],
     "cli": ["commands", "app", "output", "config", "util"],

@@ -12,9 +12,8 @@ namespace {
 Status foresee_take(Start& start) {
   LockStore& store = *start.context.store;
   if (!store.capabilities().may_lose_data) return {};
-  Status access = store.diagnostics().check_access(start.plan.claims.front(), start.context.deadline(), {});
-  if (access || access.error().kind == ErrorKind::refused) return {};
-  if (access.error().kind != ErrorKind::evicting) return access;
+  Status access = store.check_eviction(start.plan.claims.front(), start.context.deadline(), {});
+  if (access || access.error().kind != ErrorKind::evicting) return access;
   start.take_error = access.error();
   return {};
 }

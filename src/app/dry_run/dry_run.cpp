@@ -2,6 +2,7 @@
 #include "app/dry_run/dry_run.hpp"
 
 #include "app/dry_run/file_forecast.hpp"
+#include "app/locking/ignore_pause.hpp"
 #include "app/locking/lease_advice.hpp"
 #include "config/config_file.hpp"
 #include "config/unread_settings.hpp"
@@ -108,8 +109,9 @@ Result<std::string> path_to_lock(const FlockRequest& request) {
 }  // namespace
 
 int dry_run(const RunRequest& request) {
-  const auto context = open_context(request.flags, "run");
+  auto context = open_context(request.flags, "run");
   if (!context) return report_failure(request.flags, request.name, context.error());
+  apply_ignore_pause(request, *context);
   Gate gate(request, *context);
   return show_dry_run(gate, [&](DryRunReport& report) { return forecast_in_store(gate, report); });
 }
@@ -120,8 +122,8 @@ int dry_run(const FlockRequest& request) {
   auto context = open_context(request.flags, "flock");
   if (!context) return report_failure(request.flags, request.name, context.error());
   context->settings.wait.value = request.wait;
-  RunRequest in_store = static_cast<const RunRequest&>(request);
-  in_store.name = flock_name(*path);
+  const RunRequest in_store = request.named(flock_name(*path));
+  apply_ignore_pause(in_store, *context);
   Gate gate(in_store, *context, k_flock_run);
   const int status = show_dry_run(gate, [&](DryRunReport& report) -> Result<Forecast> {
     if (!path->empty()) return forecast_for_file(gate, *path, request.fd, report);

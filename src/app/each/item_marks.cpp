@@ -55,8 +55,7 @@ Result<Inspection> inspect_locks(const Batch& batch, const Context& context, con
       in_parts(batch.store_access, batch.store_access.locks, context, locks, inspect_some);
   if (!inspected && inspected.error().kind == ErrorKind::refused && !batch.request.dry_run) {
     const StoreTurn turn(batch.store_access, context);
-    KLOCK_TRY(marks, context.store->marks());
-    KLOCK_TRY(pause, read_pause(*marks, locks.back(), turn.deadline()));
+    KLOCK_TRY(pause, context.store->pause_of(locks.back(), turn.deadline()));
     return Inspection{{}, std::vector<LockState>(locks.size() - 1), std::move(pause)};
   }
   KLOCK_CHECK(inspected);

@@ -62,7 +62,7 @@ void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
 Status flock_steps(Run& run, Gate& gate, FlockInvocation& invocation) {
   if (!admit_line(run, gate)) return {};
   run.plan.claims.front().passes_queue = invocation.passes_queue();
-  run.plan.claims.front().changes_mode = invocation.changes_mode();
+  run.plan.claims.front().ignores_pause = invocation.changes_mode();
   run.plan.command.kept_fds = {invocation.fd(), invocation.open_probe()};
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };

@@ -110,9 +110,7 @@ std::optional<Pause> FlockInvocation::stored_pause() const {
 void FlockInvocation::store_expectation() const {
   const std::string path = request_.expect ? file_.path().value_or("") : "";
   if (path.empty()) return;
-  RunRequest request = store_request();
-  request.name = flock_name(path);
-  if (const auto plan = make_plan(request, context_))
+  if (const auto plan = make_plan(request_.named(flock_name(path)), context_))
     JobWriter(context_).store_expectation(plan->claims.front());
 }
 
@@ -396,9 +394,7 @@ void FlockInvocation::close_file() {
 }
 
 RunRequest FlockInvocation::store_request() const {
-  RunRequest request = static_cast<const RunRequest&>(request_);
-  request.name = name_;
-  return request;
+  return request_.named(name_);
 }
 
 // The keeper of `holder` may be unable to see who has locked the file now. It would wait for the file while

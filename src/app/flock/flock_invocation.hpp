@@ -69,7 +69,9 @@ class FlockInvocation {
   bool has_to_await_store() const { return has_to_await_store_; }
   const std::string& name() const { return name_; }
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
-  bool changes_mode() const { return changes_mode_; }  // for Claim::changes_mode
+  // Whether the line follows its descriptor's hold in another mode. That is no new work, which a pause would
+  // stop.
+  bool changes_mode() const { return changes_mode_; }
   void pass_queue() { passes_queue_ = true; }
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);

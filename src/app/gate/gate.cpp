@@ -140,8 +140,7 @@ int refuse_file(const FlockRequest& request, const Error& error) {
   RawValues flags = request.flags;
   flags["verbosity"].value = "-1";
   if (const auto context = open_context(flags, "flock")) {
-    RunRequest in_store = static_cast<const RunRequest&>(request);
-    in_store.name = flock_name(real_path(request.name));
+    const RunRequest in_store = request.named(flock_name(real_path(request.name)));
     record_refusal({in_store, *context, k_flock_run},
                    *std::ranges::find(k_checks, Stage::file, &Check::stage), error);
   }

@@ -2,7 +2,6 @@
 #include "app/locking/pool.hpp"
 
 #include "app/wait/waiting.hpp"
-#include "jobs/mark_kinds.hpp"
 #include "util/random.hpp"
 
 #include <algorithm>
@@ -118,9 +117,7 @@ class Pool::Waiter final : public Acquisition {
     if (!end || *end) return end;
     end = take_free_item(enqueue);
     if (!end || *end) return end;
-    if (!pause_ &&
-        std::ranges::all_of(pool_.states_, [](const LockState& state) { return state.pause.has_value(); }))
-      pause_ = pool_.states_.front().pause;
+    if (!pause_ && pool_.are_all_items_paused()) pause_ = pool_.states_.front().pause;
     if (pause_) return End();
     if (enqueue) {
       if (!leaves_time_to_reclaim() || places_.empty()) {
@@ -145,8 +142,8 @@ class Pool::Waiter final : public Acquisition {
   // The store refuses only an item that is paused itself, and knows nothing of the pool.
   Status read_pause() {
     const Instant deadline = BootClock::now() + request_time_;
-    if (MarkStore* const marks = store_.facets().marks; is_blind_) {
-      if (marks != nullptr) pause_ = klock::read_pause(*marks, claim_.lock, deadline).value_or(std::nullopt);
+    if (is_blind_) {
+      pause_ = store_.pause_of(claim_.lock, deadline).value_or(std::nullopt);
       return {};
     }
     KLOCK_CHECK(inspect_with_pool({}, deadline));
@@ -445,6 +442,11 @@ Result<std::unique_ptr<Pool>> Pool::make(const LockRequest& request, const Setti
 
 std::unique_ptr<Acquisition> Pool::acquire(LockStore& store, Claim claim) {
   return std::make_unique<Waiter>(*this, store, std::move(claim));
+}
+
+bool Pool::are_all_items_paused() const {
+  return !states_.empty() &&
+         std::ranges::all_of(states_, [](const LockState& state) { return state.pause.has_value(); });
 }
 
 bool Pool::is_own(const Context& context, Claim claim, SelfDeadlockCheck& check) {

@@ -39,6 +39,9 @@ class Pool {
     return is_among(states_.at(*asked_).holders, tokens);
   }
 
+  // Whether each item had a pause of its own at the last poll.
+  bool are_all_items_paused() const;
+
   // Implements WaitPolicy::is_own. A run would join the hold of its caller, so for it one such item counts. A
   // shell may take several items, so it is in its own way only if it holds them all.
   bool is_own(const Context& context, Claim claim, SelfDeadlockCheck& check);

@@ -195,7 +195,7 @@ Result<bool> Restorer::take(const DumpedHold& dumped, Duration rest) const {
               .min_hold = is_cooldown ? rest : Duration(),
               .detached = !is_cooldown,
               .for_script = !is_cooldown,
-              .changes_mode = true,
+              .ignores_pause = true,
               .connection = ConnectionUse::shared_until_held,
               .who = dumped.who};
   claim.who.maintenance = !is_cooldown;

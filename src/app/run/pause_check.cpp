@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/pause_check.hpp"
 
-#include "jobs/mark_kinds.hpp"
-
 #include <algorithm>
 
 namespace klock {
@@ -89,10 +87,7 @@ Result<std::optional<Pause>> PauseCheck::find_pause(const std::vector<LockName>&
   for (std::size_t i = 0; i < names.size(); ++i) {
     // A pause leaves the nested runs of a holder alone.
     if (states && is_among(states->at(i).holders, plan_.claims.front().ancestors)) continue;
-    // A user may have the right to take locks, and so to read marks, but not to inspect locks.
-    MarkStore* const marks = store_.facets().marks;
-    if (!states && marks == nullptr) continue;
-    auto pause = states ? states->at(i).pause : read_pause(*marks, names[i], deadline);
+    auto pause = states ? states->at(i).pause : store_.pause_of(names[i], deadline);
     if (!pause && is_transient(pause.error().kind)) return pause;
     if (!pause || !*pause) continue;
     paused_name_ = names[i].as_typed();

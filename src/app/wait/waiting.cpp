@@ -7,6 +7,8 @@
 #include "proc/process_facts.hpp"
 #include "util/exit_status.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -33,6 +35,19 @@ bool await_keeper_of_ended_script(const Busy& busy) {
   // The keeper may have released since the store has answered. A needless attempt would count in the
   // statistics, and neither a run nor a cooldown has a keeper.
   return !busy.holder->who.has_result && !busy.cooldown && !busy.holder->cooldown;
+}
+
+std::string why_no_wait(const Setting<std::optional<Duration>>& wait) {
+  if (wait.origin == Origin::flag) return "without " + wait.source() + " it waits";
+  return "it does not wait because of " + (wait.from_file() ? "'" + wait.typed + "' in " : "") + wait.where;
+}
+
+// A mail from cron must not lead anybody to put --ignore-pause into the crontab.
+std::string advice_for_pause(const Context& context, const Pause& pause, bool may_ignore) {
+  const std::string resume = "'" + context.command("resume") + "' ends the pause";
+  if (pause.binds_all_users) return resume + ", if root runs it";
+  return may_ignore && isatty(STDERR_FILENO) == 1 ? resume + ", and --ignore-pause starts only this line"
+                                                  : resume;
 }
 
 }  // namespace
@@ -65,17 +80,12 @@ std::string busy_text(const Busy& busy) {
 }
 
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status,
-                 std::size_t items) {
-  const Setting<std::optional<Duration>>& wait = context.settings.wait;
-  const std::string hint = wait.origin == Origin::flag
-                               ? "without " + wait.source() + " it waits"
-                               : "it does not wait because of '" + wait.typed + "' in " + wait.where;
+                 std::size_t items, bool may_ignore_pause) {
   const std::string what =
       items > 1 && !busy.pause ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
-  const std::string advice = busy.pause ? "'" + context.command("resume") + "' ends the pause" +
-                                              (busy.pause->binds_all_users ? ", if root runs it" : "")
+  const std::string advice = busy.pause            ? advice_for_pause(context, *busy.pause, may_ignore_pause)
                              : waited || busy.full ? ""
-                                                   : hint;
+                                                   : why_no_wait(context.settings.wait);
   status == k_exit_ok ? context.explain(name, what, advice) : context.tell(name, what, advice);
 }
 

@@ -56,7 +56,7 @@ class AttemptRule {
       return Completed{*std::move(mark)};
     }
     if (const Entry* hold = ancestors_hold()) return join(*hold);
-    if (auto pause = pause_of(record_); pause && !claim_.changes_mode) {
+    if (auto pause = pause_of(record_); pause && !claim_.ignores_pause) {
       give_up(EventKind::timed_out, k_paused_reason);
       return Busy{.pause = std::move(pause)};
     }

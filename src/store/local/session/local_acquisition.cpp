@@ -69,7 +69,7 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
-  if (!local_->claim.changes_mode) pause_ = binding_pause(local_->marks, local_->claim.lock, local_->prefix);
+  if (!local_->claim.ignores_pause) pause_ = binding_pause(local_->marks, local_->claim.lock, local_->prefix);
   if (pause_ && place_.ticket) return Busy{.pause = pause_};
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
   if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);

@@ -266,7 +266,7 @@ if ONCE ~= K and not (place and holder_of(token)) then
 end
 local covered = not place and join()
 if covered then return covered end
-local is_new_work = Arg.changes_mode == Flag.no and not (place and holder_of(token))
+local is_new_work = Arg.ignores_pause == Flag.no and not (place and holder_of(token))
 local pause = is_new_work and redis.pcall('GET', PAUSE)
 if type(pause) == 'string' and pause ~= '' then
   if how ~= How.vote then log_no_lock('timed_out', 'it is paused') end

@@ -67,7 +67,7 @@ klock_script(acquire Acquire ${lock_parts} BASE eviction FAST_PATH short_acquire
     was_queued    # Flag: we were in the queue, which allows the reply 'forgotten'
     passes_queue  # Flag: see Claim::passes_queue
     downgrades    # Flag: see Claim::downgrades
-    changes_mode  # Flag: see Claim::changes_mode
+    ignores_pause  # Flag: see Claim::ignores_pause
     is_item     # Flag: see Claim::is_item
     allows_eviction  # Flag: see RedisUrl::allows_eviction
   LIST

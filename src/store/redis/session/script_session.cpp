@@ -97,7 +97,7 @@ ScriptCall ScriptSession::acquire_call(std::string_view how) {
                                    .was_queued = flag(was_queued),
                                    .passes_queue = flag(claim_.passes_queue && !claim_.downgrades),
                                    .downgrades = flag(claim_.downgrades),
-                                   .changes_mode = flag(claim_.changes_mode),
+                                   .ignores_pause = flag(claim_.ignores_pause),
                                    .is_item = flag(claim_.is_item),
                                    .allows_eviction = flag(allows_eviction_),
                                    .ancestors = ancestors};

@@ -91,7 +91,7 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   seen.entry = parse_hold_entry(replies[entry].text);
   seen.request = replies[request].text;
   seen.fence = replies[fence].text;
-  seen.pause = parse_pause(replies[pause]);
+  if (!claim_.ignores_pause) seen.pause = parse_pause(replies[pause]);
   seen.first_waiter = replies[queue].text_at(0);
   if (replies.size() > mark && replies[mark].type == Reply::Type::string && !claim_.once->replaces)
     seen.mark = parse_mark(claim_.once->key, replies[mark].text, replies[mark_pttl].integer);

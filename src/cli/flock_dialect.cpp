@@ -110,8 +110,11 @@ Result<FlockRequest> flock_request(const ParsedWords& words) {
   if (is_given(words, "nonblocking") || is_given(words, "nb")) request.wait = Duration::zero();
   KLOCK_CHECK(take_flock_operands(words, request));
   KLOCK_CHECK(add_job_options(words, request));
-  if (request.ignore_pause && request.command.empty() && !request.shell_command)
-    return usage_error("--ignore-pause needs a command");
+  for (const std::string option : {"ignore-pause", "max-hold"})
+    if (is_given(words, option) && request.command.empty() && !request.shell_command)
+      return usage_error("--" + option + " needs a command");
+  if (request.unlock && is_given(words, "max-hold"))
+    return usage_error("--max-hold does not go with --unlock");
   request.dry_run = is_given(words, "dry-run");
   request.json = is_given(words, "json");
   if (request.dry_run && request.unlock) return usage_error("--dry-run does not go with --unlock");

@@ -57,6 +57,8 @@ int print_help_or_version(const ParsedWords& words) {
 }
 
 Result<const Syntax*> choose(CommandLine words) {
+  // A crontab often names flock(1) by its path, and klock is put in front of that.
+  if (words.front().ends_with("/flock")) return find_syntax("flock");
   if (const Syntax* const syntax = words.front().empty() ? nullptr : find_syntax(words.front()))
     return syntax;
   return failure(ErrorKind::usage, unknown_command(words));

@@ -97,6 +97,7 @@ Exit status:
   69        the command cannot be run, or store unreachable
   77, 78    store refused access, configuration wrong
   79        the lease was lost, or force-release stopped the command
+  124       --max-hold reached
 )";
 
 constexpr std::string_view k_acquire_notes =

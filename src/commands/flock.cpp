@@ -179,6 +179,10 @@ class Flock {
     KLOCK_CHECK(busy);
     if (*busy) return ExitResult{**busy};
     if (!invocation.needs_store()) {
+      if (invocation.has_time_limit())
+        return failure(ErrorKind::usage,
+                       "--max-hold does not work here, as klock takes no hold for this file",
+                       "put timeout(1) in front of the command");
       invocation.on_acquired();
       tell_time_to_lock(request_, begun_);
       return ExitResult{become_command(request_)};

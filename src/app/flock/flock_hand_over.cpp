@@ -207,7 +207,9 @@ void FlockInvocation::warn_of_other_users(CommandOutcome& end) const {
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
                                 CommandOutcome& end, std::unique_ptr<GuardedCommand>& command) {
   const bool has_lock = follow_lock();
-  const bool was_stopped = end.stopped != StopCause::none || end.stop_request ||
+  // A time limit ends the command, but not the lock of the caller, who may go on under it.
+  const bool caller_keeps_lock = end.stopped == StopCause::max_hold && file_.is_inherited();
+  const bool was_stopped = (end.stopped != StopCause::none && !caller_keeps_lock) || end.stop_request ||
                            (lock.lost && context.settings.on_lost.value == OnLost::stop);
   if (!command->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file())
     command.reset();

@@ -334,9 +334,10 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
                               [this](Instant limit) { return downgrade_file(limit); });
 }
 
-// The descriptor has its hold already, so only a job needs the store: for its record and its pause.
+// The descriptor has its hold already, so only a job needs the store: for its record and its pause. A time
+// limit needs the guard of a run.
 bool FlockInvocation::adopt_hold_of(pid_t keeper) {
-  if (!request_.job && !request_.expect) return false;
+  if (!request_.job && !request_.expect && !has_time_limit()) return false;
   const auto tokens = parse_tokens(shown_values(keeper, "KLOCK_HELD"));
   adopt_tokens(tokens);
   return has_keeper_ = !tokens.empty();

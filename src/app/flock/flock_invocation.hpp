@@ -28,7 +28,7 @@ class FlockInvocation {
  public:
   // The arguments must outlive this object. If this object has locked the file, the destructor unlocks it,
   // unless on_acquired() was called. It also unlocks an inherited descriptor if hand_over() has found that
-  // klock stopped the command. The time of -w counts from `begun`.
+  // klock stopped the command for another cause than --max-hold. The time of -w counts from `begun`.
   FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal,
                   Instant begun);
   ~FlockInvocation();
@@ -42,13 +42,14 @@ class FlockInvocation {
 
   // The functions from here on are for use after lock_file(). needs_store() says whether the store's lock has
   // to be taken too. It is false for a file without a path (a pipe), for a descriptor that already has a
-  // keeper (except with --job or --expect), and, if is_host_only(), for an inherited descriptor whose lock
-  // /proc does not show.
+  // keeper (except with --job, --expect or --max-hold), and, if is_host_only(), for an inherited descriptor
+  // whose lock /proc does not show.
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
   // With a store of this host only, the file's lock does the excluding, and the store only displays the hold.
   bool is_host_only() const { return context_.store->capabilities().host_only; }
+  bool has_time_limit() const { return context_.settings.max_hold.value > Duration::zero(); }
   bool is_inherited() const { return file_.is_inherited(); }
   bool passes_file() const { return !request_.close; }  // the command inherits the descriptor
   // Whether the file may stay locked while `process` outlives the command. True if /proc does not tell.

@@ -96,7 +96,7 @@ Status take_url(Settings& settings, const RawValues& values) {
   return take_password(settings, values);
 }
 
-// Adapts `wait` and `conflict-exit-code` to the subcommand. In a file these settings are meant for
+// Adapts `wait` and `conflict-exit-code` to the subcommand. In a file or a variable these are meant for
 // subcommands that take a lock, and not for `klock wait` or `klock force-release`. `klock acquire` ignores a
 // file's conflict-exit-code of 0: that value is meant for cron jobs, and would let a shell continue without
 // the lock.
@@ -109,12 +109,13 @@ void fit_waiting(Settings& settings, std::string_view subcommand) {
   if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
 }
 
-// Drops the values from files that the subcommand does not use. For example,
+// Drops the values from files and variables that the subcommand does not use. For example,
 // `nonblock = true` in a file must not make a flock invocation skip its command where flock(1) would wait.
-void drop_unused_file_settings(RawValues& values, std::string_view subcommand) {
+void drop_unused_settings(RawValues& values, std::string_view subcommand) {
   std::erase_if(values, [&](const auto& entry) {
     const Option* const row = find_setting(entry.first);
-    return entry.second.from_file() && row != nullptr &&
+    const bool is_general = entry.second.from_file() || entry.second.origin == Origin::environment;
+    return is_general && row != nullptr &&
            (has_item(row->flag_only_for, subcommand) ||
             (has_item("flock, each", subcommand) && !counts_for(*row, subcommand)));
   });
@@ -143,7 +144,7 @@ Duration wanted_kill_after(const Settings& settings) {
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
-  drop_unused_file_settings(values, subcommand);
+  drop_unused_settings(values, subcommand);
   // Later errors quote the path.
   if (const auto key = values.find("tls-key");
       key != values.end() && key->second.value.find("-----BEGIN") != std::string::npos)

@@ -116,7 +116,7 @@ struct Option {
   Told told = Told::if_given;
   int listed = k_at_the_end;            // the position in the output of -v, and among the variables in --help
   std::string_view also_for = {};       // subcommands that use the setting, but have no flag for it
-  std::string_view flag_only_for = {};  // subcommands that have its flag, but ignore it in klock.toml
+  std::string_view flag_only_for = {};  // subcommands that have its flag, but ignore its key and variable
 
   Trait trait = Trait::none;
   std::string_view one_of = {};  // a group's name; once one option of it is typed, completion omits the rest

@@ -34,7 +34,8 @@ class SettingsTest : public ::testing::Test {
     home_ = directory;
     for (const char* name :
          {"KLOCK_URL", "KLOCK_PREFIX", "KLOCK_TTL", "KLOCK_CONFIG", "KLOCK_PASSWORD_FILE", "REDISCLI_AUTH",
-          "XDG_CONFIG_HOME", "KLOCK_TLS_CA", "KLOCK_TLS_CERT", "KLOCK_TLS_KEY", "KLOCK_TLS_SERVER_NAME"})
+          "XDG_CONFIG_HOME", "KLOCK_TLS_CA", "KLOCK_TLS_CERT", "KLOCK_TLS_KEY", "KLOCK_TLS_SERVER_NAME",
+          "KLOCK_WAIT", "KLOCK_MAX_HOLD", "KLOCK_IF_UNAVAILABLE"})
       ::unsetenv(name);
     ::setenv("HOME", directory, 1);
   }

@@ -122,6 +122,8 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (has_key && !settings.on_gone.given()) settings.on_gone.value = OnGone::lost;
   Context context;
   context.say = Messenger(settings.verbosity.value);
+  if (context.say.verbose())
+    for (const std::string& line : describe_settings(settings, subcommand)) context.say.explain(line);
   if (auto doubt = doubt_of_sudo(flags, settings, has_key)) settings.doubts.push_back(*std::move(doubt));
   // With klock flock the file excludes, wherever the store is.
   if (auto doubt = subcommand == "flock" ? std::nullopt : doubt_of_sandbox(settings))
@@ -130,7 +132,6 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   if (!settings.doubts.empty() && subcommand != "doctor")
     return failure(ErrorKind::config, settings.doubts.front().what, settings.doubts.front().hint);
   for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
-  if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);
   context.store_options = store_options_of(flags, settings);
   context.settings = std::move(settings);

@@ -3,7 +3,6 @@
 // and warnings to the user.
 #pragma once
 
-#include "app/settings/settings_list.hpp"
 #include "config/settings.hpp"
 #include "holder/hold_environment.hpp"
 #include "lease/lock_store.hpp"
@@ -21,9 +20,8 @@ struct Context {
   Settings settings;
   Messenger say{0};
   std::unique_ptr<LockStore> store;
-  RawValues store_options = {};  // the options of the command line that lead to `store`; no secrets
-  SettingsList settings_list = {};
-  std::optional<uid_t> other_user = {};       // whose jobs `store` shows, if not the caller's; see app/users
+  RawValues store_options = {};          // the options of the command line that lead to `store`; no secrets
+  std::optional<uid_t> other_user = {};  // whose jobs `store` shows, if not the caller's; see app/users
   std::vector<LockName> ignored_pauses = {};  // the locks of --ignore-pause; see app/locking/ignore_pause.hpp
 
   // These print "NAME: what (store); hint" through `say`; explain() does so only with -v.
@@ -46,9 +44,9 @@ struct Context {
 std::string lock_arguments(const std::string& name, const std::optional<std::string>& key = {},
                            const std::string& options = {});
 
-// Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
-// Errors: those of load_settings(); config for a StoreDoubt, which only "doctor" finds in Settings::doubts.
-// `has_key`: the line takes a lock by --key.
+// Resolves the settings, prints their warnings, lists them for -v, and makes the store object, which does not
+// connect yet. Errors: those of load_settings(); config for a StoreDoubt, which only "doctor" finds in
+// Settings::doubts. `has_key`: the line takes a lock by --key.
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand, bool has_key = false);
 
 // A copy of `context` with a store object of its own, for a forked process. It repeats no warning.

@@ -177,7 +177,6 @@ int each(const EachRequest& request) {
   Gate gate(request, *context);
   const auto end = perform_invocation(request, gate);
   if (!end) return gate.refuse(end.error());
-  context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;
 }

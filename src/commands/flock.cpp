@@ -298,7 +298,6 @@ int flock_command(const FlockRequest& request) {
     note_ignored_pauses(*context);
   }
   const ExitResult end = Flock(request, *context, *file).go();
-  context->settings_list.show();
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;
 }

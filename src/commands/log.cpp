@@ -45,7 +45,6 @@ class Log {
       return write_stdout(
           timeline_text(events, query_.since_wall_ms, std::min(now, request_.until_ms), screen_size().width));
     KLOCK_CHECK(print(events));
-    context_.settings_list.show();
     while (request_.follow && (now <= request_.until_ms || away_)) {
       const Instant earliest = connection->rest(context_.deadline(), {});
       sleep_until(std::max(earliest, BootClock::now() + k_follow_pause), {});

@@ -75,7 +75,6 @@ int run(const RunRequest& request) {
   Gate gate(request, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, gate.start().plan,
                                          [&](Run& run) { return run_steps(run, gate); });
-  context->settings_list.show();
   return conclude(outcome, context->say, context->settings.outcome_file.value);
 }
 

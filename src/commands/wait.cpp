@@ -155,7 +155,6 @@ int wait_until_free(const WaitRequest& request) {
   if (!lock) return fail(lock.error());
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
-  context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;
 }

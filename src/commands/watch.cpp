@@ -204,7 +204,6 @@ int watch_live(const WatchRequest& request) {
   if (!context) return report_failure(request.flags, "watch", context.error());
   const auto end = Watch(request, *context, *signals).run();
   if (!end) return context->fail("watch", end.error());
-  context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;
 }

@@ -55,7 +55,7 @@ std::optional<T> from_text(const Option& row, std::string_view text) {
 }
 
 template <class T>
-std::string to_text(const Option& row, const T& value) {
+std::string to_text(const T& value) {
   if constexpr (std::is_same_v<T, std::string>)
     return value;
   else if constexpr (std::is_same_v<T, Duration>)
@@ -67,7 +67,7 @@ std::string to_text(const Option& row, const T& value) {
   else if constexpr (std::is_enum_v<T>)
     return std::string(items_of(k_choices<T>).at(static_cast<std::size_t>(value)));
   else
-    return value ? to_text(row, *value) : std::string(row.if_none);
+    return value ? to_text(*value) : std::string();
 }
 
 template <class T>
@@ -117,10 +117,8 @@ std::vector<Text> in_order(const Listed<Text>& listed) {
 template <class T>
 void add_line(const Option& row, const Setting<T>& setting, std::string_view subcommand,
               Listed<std::string>& lines) {
-  if (!counts_for(row, subcommand)) return;
-  if (row.told == Told::always || (row.told == Told::if_given && setting.given()))
-    lines.emplace(row.listed,
-                  join({row.name, " ", to_text(row, setting.value), " (", setting.where, ")"}, ""));
+  if (row.is_shown && setting.given() && counts_for(row, subcommand))
+    lines.emplace(row.listed, join({row.name, " ", to_text(setting.value), " (", setting.where, ")"}, ""));
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ std::vector<std::string_view> setting_variables();
 // checks the table's KLOCK_RULE rows. Errors: those of wrong_value().
 Status read_settings(const RawValues& values, Settings& settings);
 
-// Returns a line such as "ttl 2m (default)" for each setting that -v shows, in display order.
+// Returns a line such as "ttl 30s (KLOCK_TTL)" for each setting that -v shows, in display order.
 std::vector<std::string> setting_lines(const Settings& settings, std::string_view subcommand);
 
 // Makes the error for an invalid value, beginning with the value's source: "--ttl: WHY", "KLOCK_TTL: WHY" or

@@ -106,8 +106,8 @@ Duration wanted_kill_after(const Settings& settings);
 // private.
 bool records_output(const Settings& settings);
 
-// The lines that -v prints about the subcommand's settings, such as "ttl 2m (default)", followed by
-// Settings::remarks. Option::told says which settings appear. Never shows a secret.
+// The lines that -v prints about the subcommand's settings, such as "ttl 30s (KLOCK_TTL)", followed by
+// Settings::remarks. The defaults are left out. Never shows a secret.
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand = "run");
 
 }  // namespace klock

@@ -20,7 +20,7 @@ ENTRY = """
 KLOCK_CHOICES(Flavour, plain, sweet, sour)
 KLOCK_SETTING(Flavour, flavour,
   .name = "flavour", .letter = 'F', .value = a_choice(k_choices<Flavour>, "HOW"), .preset = "sweet",
-  .variable = "KLOCK_FLAVOUR", .told = Told::always,
+  .variable = "KLOCK_FLAVOUR",
   .uses = {{"run, list", Heading::output, k_at_the_end, "how it tastes [roughly] (default: {})"}})
 """
 
@@ -68,7 +68,6 @@ def check_program(env, file):
     expect(env, "klock status --flavour sour", 64, "unknown option")
     expect(env, "klock list --flavor sour", 64, "did you mean '--flavour'?")
     expect(env, "klock list --flavour hot", 64, "--flavour: 'hot' is not 'plain', 'sweet' or 'sour'")
-    expect(env, "klock list -v", 0, "flavour sweet (default)")
     file.write_text("flavour = 'sour'\n")
     env = {**env, "KLOCK_CONFIG": str(file)}
     expect(env, "klock list -v", 0, f"flavour sour ({file}:1)")

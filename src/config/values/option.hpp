@@ -97,9 +97,6 @@ enum class Trait {
   is_the_command  // the option's value is the command (-c), so no other command may follow
 };
 
-// When -v shows a setting. if_given: only if the value does not come from the built-in default.
-enum class Told { never, always, if_given };
-
 struct Option {
   std::string_view name = {};  // the long name without dashes, also the key in a file; empty: only a letter
   char letter = 0;
@@ -107,14 +104,13 @@ struct Option {
 
   // For settings only:
   std::string_view preset = {};    // the default, as a user would write it; empty: zero, off or no value
-  std::string_view if_none = {};   // what -v shows if an optional setting has no value
   const char* variable = nullptr;  // its environment variable; nullptr: none
   bool in_file = true;             // whether klock.toml may set it
   struct {
     std::string_view setting, value;
-  } stands_for = {};  // for a switch that is short for a value of another setting: -n for wait = 0
-  Told told = Told::if_given;
-  int listed = k_at_the_end;            // the position in the output of -v, and among the variables in --help
+  } stands_for = {};          // for a switch that is short for a value of another setting: -n for wait = 0
+  bool is_shown = true;       // by -v, unless it has its default
+  int listed = k_at_the_end;  // the position in the output of -v, and among the variables in --help
   std::string_view also_for = {};       // subcommands that use the setting, but have no flag for it
   std::string_view flag_only_for = {};  // subcommands that have its flag, but ignore its key and variable
 

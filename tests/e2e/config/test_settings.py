@@ -24,14 +24,10 @@ def write_config(klock, text, where="config/klock"):
 
 
 def setting(done, name):
-    """'2m (default)' of the line of -v that tells setting `name`."""
+    """'21s (KLOCK_TTL)' of the line of -v that tells setting `name`."""
     match = re.search(rf"\b{name}:? (.*\))$", done.err, re.MULTILINE)
     assert match, (name, done.err)
     return match[1]
-
-
-def test_default_is_told_with_its_origin(on_local):
-    assert setting(on_local.run("run", "-v", "n", "true"), "ttl") == "2m (default)"
 
 
 def test_flag_beats_environment_beats_file(on_local):
@@ -53,7 +49,7 @@ def test_config_option_replaces_the_users_file(on_local, tmp_path):
     other = tmp_path / "other.toml"
     other.write_text('ttl = "1m"\n')
     done = on_local.run("run", "-v", "--config", str(other), "n", "true")
-    assert setting(done, "ttl").startswith("1m (") and setting(done, "kill-after").endswith("(default)")
+    assert setting(done, "ttl").startswith("1m (") and "kill-after" not in done.err
     done = on_local.run("run", "-v", "n", "true", env={"KLOCK_CONFIG": str(other)})
     assert setting(done, "ttl").startswith("1m (")
 

@@ -108,11 +108,11 @@ def test_a_background_job_that_reads_the_terminal_says_so_too(on_redis, prompt):
     tty.expect_exact("Stopped")
 
 
-@pytest.mark.parametrize("words, last", [(("run", "n", "true"), "released"), (("run", "n", "-c", "kill $$"), "released"),
+@pytest.mark.parametrize("words, step", [(("run", "n", "true"), "released"), (("run", "n", "-c", "kill $$"), "released"),
                                          (("acquire", "--for", "1m", "n"), "acquired"), (("list",), "no locks")])
-def test_verbose_lists_the_settings_last(on_local, words, last):
+def test_verbose_lists_the_settings_first(on_local, words, step):
     before, after = on_local.run("-v", *words).err.split("klock: url ")
-    assert last in before and "klock: n: " not in after
+    assert before == "" and step in after
 
 
 def test_only_yes_confirms_a_forced_release(on_local, prompt):

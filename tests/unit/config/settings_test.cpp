@@ -436,7 +436,7 @@ TEST_F(SettingsTest, DescriptionShowsOriginsAndNoSecret) {
   EXPECT_TRUE(mentions(text, "url redis://u:***@h/1 (" + path + ":1)\n")) << text;
   EXPECT_TRUE(mentions(text, "ttl 20s (" + path + ":2)\n")) << text;
   EXPECT_TRUE(mentions(text, "wait 90s (-w)\n")) << text;
-  EXPECT_TRUE(mentions(text, "prefix klock: (default)\n")) << text;
+  EXPECT_FALSE(mentions(text, "prefix")) << text;
   EXPECT_TRUE(mentions(text, "others can read the password in " + path)) << text;
   EXPECT_FALSE(mentions(text, "s3cret")) << text;
   ::chmod(path.c_str(), 0600);

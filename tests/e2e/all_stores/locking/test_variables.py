@@ -71,3 +71,15 @@ def test_a_wrong_value_is_named_and_an_empty_one_is_unset(on_local, variable):
     done = on_local.run("run", "n", "echo", "ran", env={variable: "soon"})
     assert (done.status, done.out) == (78, "") and f"{variable}: 'soon'" in done.err
     assert on_local.run("run", "n", "true", env={variable: ""}).status == 0
+
+
+@three_kinds
+def test_verbose_prints_the_given_settings_and_then_for_whom_it_waits(anywhere):
+    holder = anywhere.hold("n")
+    waiter = anywhere.start("run", "-v", "n", "true", env={"KLOCK_WAIT": "1h"})
+    wait_until(lambda: "waiting for" in waiter.err, what="it waits")
+    *settings, waiting = waiter.err.splitlines()
+    assert settings[-1] == "klock: wait 1h (KLOCK_WAIT)" and all(" (KLOCK_" in line for line in settings)
+    assert f"pid {holder.pid} " in waiting
+    let_go(holder)
+    assert waiter.wait() == 0 and waiter.err.count("KLOCK_WAIT") == 1 and "default" not in waiter.err

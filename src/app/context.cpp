@@ -103,6 +103,10 @@ std::string Context::command(const std::string& subcommand, const std::string& a
   return "klock " + subcommand + option_words(store_options) + (arguments.empty() ? "" : " " + arguments);
 }
 
+std::string Context::url_to_paste() const {
+  return store->facets().host != nullptr ? "local:" : store->url();
+}
+
 std::string Context::completed_hint(Hint hint) const {
   if (hint.options_at) hint.text.insert(*hint.options_at, option_words(store_options));
   return std::move(hint.text);

@@ -36,6 +36,9 @@ struct Context {
   // The text of `hint`, with `store_options` in the command that it offers.
   std::string completed_hint(Hint hint) const;
 
+  // LockStore::url(), but for the default store "local:", which means the same store to --url.
+  std::string url_to_paste() const;
+
   // For one request to the store that is sent now.
   Instant deadline() const { return BootClock::now() + settings.store_timeout.value; }
 };

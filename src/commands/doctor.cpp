@@ -122,7 +122,7 @@ int doctor(const DoctorRequest& request) {
   }
   if (context->store->capabilities().host_only)
     findings->insert(findings->begin(),
-                     {Severity::ok, "store", context->store->describe() + ", this host only"});
+                     {Severity::ok, "store", context->url_to_paste() + ", this host only"});
   if (context->store->capabilities().leases) judge_outages(settings, *findings);
   if (auto move = context->store->capabilities().host_only ? std::nullopt : examine_move(*context))
     findings->push_back(*std::move(move));

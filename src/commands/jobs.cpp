@@ -215,13 +215,13 @@ std::string text_of_jobs(const Context& context, const JobsRequest& request, con
                          const JobChoice& choice) {
   using What = JobsRequest::What;
   const std::vector<JobStatus>& jobs = found.rows;
-  const std::string store = context.store->describe();
   if (request.what == What::json) return jobs_json(jobs);
-  if (request.what == What::prometheus) return jobs_prometheus(jobs, store);
+  if (request.what == What::prometheus) return jobs_prometheus(jobs, context.store->url());
   if (request.what == What::table) return table_of_jobs(jobs, request.failed);
   if (request.what == What::check)
     return unseen_places(context, found, choice) + unchecked_patterns(context, found, choice) +
-           missing_jobs(context, found.missing, choice) + job_alerts(jobs, request.failed, store);
+           missing_jobs(context, found.missing, choice) +
+           job_alerts(jobs, request.failed, context.store->describe());
   std::string text;
   for (std::size_t i = 0; i < jobs.size(); ++i)
     if (i == 0 || jobs[i].name != jobs[i - 1].name) text += terminal_safe(jobs[i].name) + "\n";

@@ -59,7 +59,7 @@ int list(const ListRequest& request) {
     for (const LockState& state : *states)
       text += terminal_safe(first_bytes(state.lock.name, k_longest_shown)) + "\n";
   else
-    text = request.json ? status_json(*states, context->store->describe())
+    text = request.json ? status_json(*states, context->store->url())
                         : list_text(*states, width_if_terminal(STDOUT_FILENO));
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "list", {}, written.error());

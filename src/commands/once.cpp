@@ -26,7 +26,7 @@ Result<int> show(const OnceRequest& request, const Context& context, const LockN
   allow_stale_reads(context, request.name);
   KLOCK_TRY(mark, find_mark(*context.store, lock, work, context.deadline()));
   if (request.json) {
-    KLOCK_CHECK(write_stdout(mark_json(lock, context.store->describe(), request.once, mark)));
+    KLOCK_CHECK(write_stdout(mark_json(lock, context.store->url(), request.once, mark)));
   } else {
     const std::string what =
         mark ? describe_mark(*mark) : "not completed (" + terminal_safe(context.store->describe()) + ")";

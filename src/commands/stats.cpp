@@ -70,7 +70,7 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
 int stats(const StatsRequest& request) {
   const auto context = open_context(request.flags, "stats");
   if (!context) return report_failure(request.flags, {}, context.error());
-  const std::string store = context->store->describe();
+  const std::string store = context->store->url();
   const KeptConnection connection(*context->store);
   allow_stale_reads(*context, {});
   tell_of_other_owner(*context, request.pattern, "separate statistics");

@@ -168,9 +168,9 @@ int status(const StatusRequest& request) {
     batches = *std::move(found);
   else
     tell_of_unread_reports(*context, subject, found.error());
-  const std::string text = request.json ? status_json(*states, context->store->describe(),
-                                                      request.names.empty() ? nullptr : &batches)
-                                        : text_of_locks(*context, request, *states, batches, listed);
+  const std::string text =
+      request.json ? status_json(*states, context->store->url(), request.names.empty() ? nullptr : &batches)
+                   : text_of_locks(*context, request, *states, batches, listed);
   tell_of_missing(*context, subject, false);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, subject, {}, written.error());

@@ -45,7 +45,7 @@ inline constexpr Milliseconds k_longest_unused_memo = std::chrono::days(100);
 struct Memo {
   std::string job;  // of --job; "" for the lock's own job
   std::string key;
-  std::string store;                    // LockStore::describe() of the server
+  std::string store;                    // LockStore::url() of the server
   std::string witness;                  // its id; see app/moves/witness.hpp
   std::int64_t until_wall_ms = 0;       // the end of the marks
   std::int64_t kept_until_wall_ms = 0;  // the end of the memo; only memo() sets it, and the next

@@ -20,6 +20,7 @@ class RecordingStore final : public LockStore, History {
       : LockStore(with_log(recorder->store().capabilities())), recorder_(std::move(recorder)) {}
 
   std::string describe() const override { return inner().describe(); }
+  std::string url() const override { return inner().url(); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
     return std::make_unique<RecordingAcquisition>(recorder_, with_group(std::move(claim)));
   }
@@ -111,7 +112,7 @@ Status Recorder::record(const Event& event, To to) const {
     logged = store_->history().record(event, k_never, {});
   if (!logged && journal_.log_failed) journal_.log_failed(logged.error());
   if (journal_.audit_file.empty() || event.result_only || event.scope == Event::Scope::log) return logged;
-  if (const auto written = write_audit(journal_.audit_file, event, store_->describe());
+  if (const auto written = write_audit(journal_.audit_file, event, store_->url());
       !written && journal_.audit_failed)
     journal_.audit_failed(written.error());
   return logged;

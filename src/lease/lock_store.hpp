@@ -86,8 +86,11 @@ class LockStore {
   // Errors: usage, with the reason.
   Status accepts(const Claim& claim) const;
 
-  // For messages: the URL without any secret.
+  // For messages: the URL without any secret, or "this host" for the default store.
   virtual std::string describe() const = 0;
+  // For programs, and to tell stores apart. That of the default store names only its lock directory, and so
+  // is another store if it is passed to --url.
+  virtual std::string url() const { return describe(); }
 
   // Whether the store would refuse `claim` because it evicts keys. A user who may not ask passes. Errors:
   // evicting; the store's, except refused.

@@ -51,7 +51,7 @@ void add_reason(Forecast& forecast, const std::string& more) {
 std::string dry_run_text(const DryRunReport& report) {
   const std::string source = report.source.empty() ? "the default" : "from " + report.source;
   const char* const reach = report.host_only ? "this host only" : "shared by all hosts that name it";
-  std::string text = labelled_line("store", report.store + " (" + source + "), " + reach);
+  std::string text = labelled_line("store", report.shown_store + " (" + source + "), " + reach);
   std::string mode(mode_name(report.mode));
   if (report.mode == Mode::slots)
     mode = std::to_string(report.slots) + (report.slots == 1 ? " slot" : " slots");

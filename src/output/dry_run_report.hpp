@@ -26,8 +26,9 @@ struct DryRunReport {
     std::optional<Occupancy> state = {};  // nullopt: the store has not told
   };
 
-  std::string store;
-  std::string source;  // the option, variable or file that names the store; empty: the default
+  std::string store;        // for JSON
+  std::string shown_store;  // for the text
+  std::string source;       // the option, variable or file that names the store; empty: the default
   bool host_only = false;
   std::vector<Lock> locks;
   Mode mode = Mode::exclusive;

@@ -25,6 +25,7 @@ class PauseIgnoringStore final : public LockStore {
       : LockStore(inner->capabilities()), inner_(std::move(inner)), locks_(std::move(locks)) {}
 
   std::string describe() const override { return inner_->describe(); }
+  std::string url() const override { return inner_->url(); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override;
   std::unique_ptr<Hold> attach(Claim claim) override { return inner_->attach(std::move(claim)); }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {

@@ -33,7 +33,8 @@ std::string source_of_store(const Setting<std::string>& url) {
 DryRunReport describe_plan(const RunRequest& request, const Context& context, const Plan& plan) {
   const Settings& settings = context.settings;
   DryRunReport report;
-  report.store = context.store->describe();
+  report.store = context.store->url();
+  report.shown_store = context.url_to_paste();
   report.source = source_of_store(settings.url_text);
   report.host_only = context.store->capabilities().host_only;
   for (LockName& name : planned_locks(plan)) report.locks.push_back({std::move(name)});

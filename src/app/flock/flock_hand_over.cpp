@@ -80,7 +80,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   const pid_t user = shell == 0 && heir != left_behind_.end() ? heir->pid : shell;
   LockWatch watch(file_.proc_path(), path_, {user, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
                   std::exchange(probe_, std::nullopt));
-  const bool is_fallback = context.store->describe() != context_.store->describe();
+  const bool is_fallback = context.store->url() != context_.store->url();
   KeeperSocket socket(name_, watch.lock(), is_fallback ? fallback_place() : place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.tell(

@@ -110,7 +110,7 @@ class FlockInvocation {
 
  private:
   bool is_shared() const { return request_.mode == Mode::shared; }
-  std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
+  std::string place() const { return context_.store->url() + " " + context_.settings.prefix.value; }
   std::string fallback_place() const { return place() + " unavailable"; }
   LockName lock_named(const std::string& name) const { return {name, context_.settings.prefix.value + name}; }
   std::optional<pid_t> keeper_of(const FileLock& lock, const Keepers& keepers) const;

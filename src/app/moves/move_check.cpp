@@ -74,7 +74,7 @@ MoveCheck::MoveCheck(const Context& context, PlannedWork work) : context_(contex
   if (!host_) host_ = host_context(context);
   if (context.store->capabilities().may_lose_data && !context.settings.allow_eviction.value)
     memo_ = memo_in(*host_->store->facets().host);
-  if (memo_ && memo_->store != context.store->describe()) memo_.reset();
+  if (memo_ && memo_->store != context.store->url()) memo_.reset();
   may_be_marked_ = work_.may_be_marked_on_host(*host_);
 }
 

@@ -53,7 +53,7 @@ void WitnessWriter::keep(const Context& context, Instant deadline, Interrupt int
 
 bool WitnessWriter::has_current_memo(const Context& context) const {
   const auto memo = host_context(context).store->facets().host->memo(work_, job_);
-  return memo && memo->store == context.store->describe() && is_up_to_date(*memo, *life_);
+  return memo && memo->store == context.store->url() && is_up_to_date(*memo, *life_);
 }
 
 // Whether the witness that we have seen before is gone.
@@ -90,7 +90,7 @@ void WitnessWriter::ask_server(const Context& context, Instant deadline, Interru
   const auto id = stored_id(context, deadline, interrupt);
   if (!id)
     context.explain(work_.lock.as_typed(), "cannot store the witness of its marks: " + id.error().what);
-  if (!memo_) memo_ = {job_, work_.key, context.store->describe(), {}};
+  if (!memo_) memo_ = {job_, work_.key, context.store->url(), {}};
   is_stored_ = id && !id->empty();
   if (is_stored_) memo_->witness = *id;
   memo_->until_wall_ms = until_ms;

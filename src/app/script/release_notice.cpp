@@ -16,7 +16,7 @@ namespace {
 constexpr int k_most_datagrams = 1000;
 
 std::string notice_address(const LockStore& store, const LockName& lock, const Token& token) {
-  return "klock-release/" + sha1_hex(store.describe() + " " + lock.key) + "/" + token.id();
+  return "klock-release/" + sha1_hex(store.url() + " " + lock.key) + "/" + token.id();
 }
 
 // The token itself is not sent, because anybody may listen at the address of a hold without a keeper.

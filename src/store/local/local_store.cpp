@@ -64,7 +64,8 @@ class LocalStore final : public LockStore, MarkStore, History, Diagnostics, Newe
     if (!state.is_chosen) host_.emplace(*this, state, prefix_);
   }
 
-  std::string describe() const override { return "local:" + directory_->path(); }
+  std::string describe() const override { return directory_->is_default() ? "this host" : url(); }
+  std::string url() const override { return "local:" + directory_->path(); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
     if (host_) host_->announce();
     return std::make_unique<LocalAcquisition>(local_claim(std::move(claim)));

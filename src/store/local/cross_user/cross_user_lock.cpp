@@ -195,7 +195,7 @@ Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
     if (errno == EWOULDBLOCK) return Try::unsettled;
     auto refusal = path_failure("cannot call flock(2) on", path_, errno);
     refusal.error.hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
-    return refusal;
+    return unusable_default_store(std::move(refusal.error));
   }
   KLOCK_CHECK(put_tag(me));
   return has_rival(me) ? Try::unsettled : Try::in;

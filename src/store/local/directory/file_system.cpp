@@ -56,6 +56,14 @@ Unexpected<Error> lock_failure(const std::string& path, int code) {
       missing ? "the local store needs OFD locks (Linux 3.15); allow them, or use a Redis server" : "");
 }
 
+Unexpected<Error> unusable_default_store(Error error) {
+  const std::string first =
+      error.hint.text.empty() ? "name a server in KLOCK_URL" : "name a server in KLOCK_URL; or ";
+  error.hint.text.insert(0, first);
+  if (error.hint.options_at) *error.hint.options_at += first.size();
+  return Unexpected(std::move(error));
+}
+
 bool is_read_only(const std::string& path) {
   struct statvfs info {};
   return statvfs(path.c_str(), &info) == 0 && (info.f_flag & ST_RDONLY) != 0;

@@ -18,6 +18,10 @@ inline constexpr char k_choose_another[] = "choose a directory on a local disk w
 inline constexpr char k_make_writable[] =
     "give a systemd service ReadWritePaths=/run/lock/klock.all, or choose a directory with --url local:/DIR";
 
+// For an error that makes the default store unusable. In a container that store is mostly not meant at all,
+// so the advice begins with KLOCK_URL.
+Unexpected<Error> unusable_default_store(Error error);
+
 // Whether `path` is on a read-only mount. False if that is not known.
 bool is_read_only(const std::string& path);
 

@@ -127,13 +127,23 @@ Access LockDirectory::access() const {
 Status LockDirectory::prepare() const {
   KLOCK_TRY(exists, check());
   if (exists) return {};
-  KLOCK_CHECK(create());
+  if (const Status created = create(); !created) return unusable(created.error());
   KLOCK_TRY(made, check());
-  if (!made) return path_failure("cannot use the lock directory", path_, ENOENT);
+  if (!made) return unusable(path_failure("cannot use the lock directory", path_, ENOENT).error);
   return {};
 }
 
+Unexpected<Error> LockDirectory::unusable(Error error) const {
+  return is_default() ? unusable_default_store(std::move(error)) : Unexpected(std::move(error));
+}
+
 Result<bool> LockDirectory::check() const {
+  const auto exists = check_present();
+  if (!exists) return unusable(exists.error());
+  return *exists;
+}
+
+Result<bool> LockDirectory::check_present() const {
   struct statfs info {};
   if (statfs(path_.c_str(), &info) != 0) {
     if (errno == ENOENT) return false;
@@ -147,14 +157,14 @@ Result<bool> LockDirectory::check() const {
 Status LockDirectory::check_writable(const std::string& key) const {
   KLOCK_TRY(exists, check());
   if (!exists) {
-    KLOCK_CHECK(check_parent());
+    if (const Status parent = check_parent(); !parent) return unusable(parent.error());
     // create() makes the parent of a default directory too.
     if (may_access(parent(), W_OK | X_OK) || (errno == ENOENT && ours_alone_ && geteuid() == 0)) return {};
-    return cannot_create(errno);
+    return unusable(cannot_create(errno).error);
   }
   const std::string file = file_path(key);
   if (may_access(file, R_OK | W_OK) || (errno == ENOENT && may_access(path_, W_OK | X_OK))) return {};
-  return path_failure("cannot open", file, errno);
+  return unusable(path_failure("cannot open", file, errno).error);
 }
 
 std::string LockDirectory::parent() const {

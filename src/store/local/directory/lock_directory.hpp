@@ -50,7 +50,11 @@ class LockDirectory {
   // The advice for the user if a default directory cannot be created; empty: there is no special advice.
   std::string advice_to_create() const;
 
+  // `error` concerns this directory or a file in it. For a default directory, see unusable_default_store().
+  Unexpected<Error> unusable(Error error) const;
+
  private:
+  Result<bool> check_present() const;
   Status create() const;
   Unexpected<Error> cannot_create(int code) const;
   Status check_owner() const;

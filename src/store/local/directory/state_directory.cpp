@@ -75,23 +75,25 @@ Status check_state_directory(const std::string& path) {
   if (may_write_or_create(path)) return {};
   const int code = errno;
   const bool is_gone = is_absent(path);
-  return failure(ErrorKind::refused,
-                 (is_gone ? "cannot create the state directory " : "cannot write to the state directory ") +
-                     path + ": " + std::strerror(code),
-                 code == EROFS ? "in a service, add that directory to ReadWritePaths"
-                 : is_gone     ? "mount or create it, or choose a directory with --url local:/DIR"
-                               : "ask its owner, or choose another directory with --url local:/DIR");
+  return unusable_default_store(
+      {ErrorKind::refused,
+       (is_gone ? "cannot create the state directory " : "cannot write to the state directory ") + path +
+           ": " + std::strerror(code),
+       code == EROFS ? "in a service, add that directory to ReadWritePaths"
+       : is_gone     ? "mount or create it, or choose a directory with --url local:/DIR"
+                     : "ask its owner, or choose another directory with --url local:/DIR"});
 }
 
 Unexpected<Error> no_state_directory() {
   KLOCK_CHECK(check_own_account());
   const std::string usual = usual_state_directory(geteuid());
-  return failure(ErrorKind::refused,
-                 "this user has no state directory: " +
-                     (usual.empty() ? "HOME is not set" : usual + " cannot be created") + ", and " +
-                     k_accounts_directory + " cannot be used",
-                 std::string(is_read_only(k_accounts_directory) ? k_open_accounts : k_make_accounts) +
-                     "; or set XDG_STATE_HOME");
+  return unusable_default_store(
+      {ErrorKind::refused,
+       "this user has no state directory: " +
+           (usual.empty() ? "HOME is not set" : usual + " cannot be created") + ", and " +
+           k_accounts_directory + " cannot be used",
+       std::string(is_read_only(k_accounts_directory) ? k_open_accounts : k_make_accounts) +
+           "; or set XDG_STATE_HOME"});
 }
 
 bool make_private_directories(const std::string& path) {

@@ -30,6 +30,7 @@ class UserDirectoriesStore final : public LockStore, MarkStore, JobStore, Report
       : LockStore(host.locks().capabilities()), host_(host), directories_(std::move(directories)) {}
 
   std::string describe() const override { return host_.locks().describe(); }
+  std::string url() const override { return host_.locks().url(); }
   std::unique_ptr<Acquisition> acquire(Claim claim) override { return host_.locks().acquire(claim); }
   std::unique_ptr<Hold> attach(Claim claim) override { return host_.locks().attach(claim); }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {

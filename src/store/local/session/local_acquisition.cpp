@@ -111,7 +111,10 @@ Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrup
 Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instant deadline,
                                                             Interrupt interrupt) {
   KLOCK_CHECK(local_->directory->prepare());
-  KLOCK_TRY(file, LockFile::open(local_->path, LockFile::Open::create, local_->directory->access()));
+  auto opened = LockFile::open(local_->path, LockFile::Open::create, local_->directory->access());
+  if (!opened && opened.error().kind == ErrorKind::refused)
+    return local_->directory->unusable(opened.error());
+  KLOCK_TRY(file, std::move(opened));
   if (!file) return std::nullopt;
   KLOCK_CHECK(refuse_foreign(*file));
   auto step = admission_.join(*file);

@@ -59,6 +59,17 @@ std::string fit_to_width(std::string_view text, std::size_t width) {
   return fitted;
 }
 
+std::string fit_with_end(std::string_view text, std::size_t width) {
+  const std::size_t whole = display_width(text);
+  if (whole <= width || width <= k_cut.size()) return fit_to_width(text, width);
+  const std::size_t for_start = (width - k_cut.size()) / 3;
+  const std::size_t before_end = whole - (width - k_cut.size() - for_start);
+  Extent cut = extent_of(text, before_end);
+  if (cut.columns < before_end) cut = extent_of(text, before_end + 1);  // a wide character lies across that
+  std::string fitted(text.substr(0, extent_of(text, for_start).bytes));
+  return fit_to_width(fitted.append(k_cut).append(text.substr(cut.bytes)), width);
+}
+
 std::vector<std::string> wrapped(std::string_view text, std::size_t width, std::string_view gap) {
   std::vector<std::string> lines;
   while (!text.empty()) {

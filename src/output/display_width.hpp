@@ -27,6 +27,9 @@ std::size_t display_width(std::string_view text);
 // text ends in ".." if `width` is more than 2.
 std::string fit_to_width(std::string_view text, std::size_t width);
 
+// Like fit_to_width(), but cuts out the middle. The end gets two thirds of the room beside the "..".
+std::string fit_with_end(std::string_view text, std::size_t width);
+
 // Breaks `text` into lines of at most `width` columns, but only at the space with which each `gap` ends. A
 // longer piece gets a line of its own.
 std::vector<std::string> wrapped(std::string_view text, std::size_t width, std::string_view gap = " ");

@@ -162,7 +162,8 @@ std::string row_text(const Cells& cells, const Widths& widths, std::size_t width
   for (std::size_t i = 0; i < k_columns; ++i) {
     if (widths[i] == 0) continue;
     if (!text.empty()) text.append(k_gap, ' ');
-    text += fit_to_width(cells[i], widths[i]);
+    // The items of a batch differ at their ends.
+    text += i == c_name ? fit_with_end(cells[i], widths[i]) : fit_to_width(cells[i], widths[i]);
   }
   return fit_to_width(text, width);
 }

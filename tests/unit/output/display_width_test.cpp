@@ -32,6 +32,19 @@ TEST(FitToWidth, PadsWhatIsShort) {
   EXPECT_EQ(fit_to_width("日本", 5), "日本 ");
 }
 
+TEST(FitWithEnd, CutsTheMiddleAndGivesTheEndTwoThirds) {
+  EXPECT_EQ(fit_with_end("import:in/2027/01/a.csv", 14), "impo..01/a.csv");
+  EXPECT_EQ(fit_with_end("abcd", 4), "abcd");
+  EXPECT_EQ(fit_with_end("ab", 4), "ab  ");
+  EXPECT_EQ(fit_with_end("abcd", 3), "..d");
+  EXPECT_EQ(fit_with_end("abcd", 2), "ab");
+}
+
+TEST(FitWithEnd, NeitherHalvesACharacterNorPartsItFromItsAccent) {
+  EXPECT_EQ(fit_with_end("日本語日本語", 9), "日..本語 ");
+  EXPECT_EQ(fit_with_end("a\u0301bcde\u0301fg", 5), "a\u0301..fg");
+}
+
 TEST(FitToWidth, LeavesWhatFits) {
   EXPECT_EQ(fit_to_width("abcd", 4), "abcd");
   EXPECT_EQ(fit_to_width("日本", 4), "日本");

@@ -94,7 +94,7 @@ TEST_F(WatchFrames, NameAndHolderShareWhatRoomThereIs) {
   picture.states[0].lock.name = std::string(60, 'n');
   picture.states[0].holders[0].who.host = std::string(60, 'h');
   const std::string text = drawn(80, 8);
-  EXPECT_NE(text.find("\n" + std::string(10, 'n')), std::string::npos) << text;
+  EXPECT_NE(text.find(".." + std::string(10, 'n')), std::string::npos) << text;
   EXPECT_NE(text.find("  ann@" + std::string(6, 'h')), std::string::npos) << text;
 }
 

@@ -75,3 +75,11 @@ def test_a_check_leaves_out_its_own_job_unless_that_is_named(anywhere):
     assert [check("*").out.split(":")[0] for _ in range(2)] == ["backup"] * 2
     assert anywhere.run("run", "--job", "backup", "n", "true").status == 0
     assert (check("*", "monitor").status, check("*").status) == (1, 0)
+
+
+@on("local", "redis", "postgres")
+def test_watch_shows_the_ends_of_long_names(anywhere):
+    for month in "May", "June":
+        anywhere.hold(f"import:{'folder/' * 12}{month}.csv")
+    names = [line.split()[0] for line in anywhere.run("watch", "--once", env={"COLUMNS": "80"}).out.splitlines()[2:]]
+    assert [(name[:3], ".." in name, name.rpartition("/")[2]) for name in names] == [("imp", True, "June.csv"), ("imp", True, "May.csv")]

@@ -161,13 +161,18 @@ struct WatchRequest {
 
 struct ForceReleaseRequest {
   RawValues flags;
-  std::string name;
+  std::vector<std::string> names;  // or patterns; at least one
   std::optional<std::string> key;
   std::optional<std::string> id;
   std::string reason;
   bool yes = false;
   bool now = false;
   bool stale = false;
+
+  // One of the given options that allow neither several names nor a pattern, or nullptr.
+  const char* option_for_single_name() const {
+    return id ? "--id" : key ? "--key" : now ? "--now" : stale ? "--stale" : nullptr;
+  }
 };
 
 // `klock acquire`, which prints shell code for the calling script to evaluate, even on failure.

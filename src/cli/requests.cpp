@@ -301,13 +301,21 @@ Result<WatchRequest> watch_request(const ParsedWords& words) {
 }
 
 Result<ForceReleaseRequest> force_release_request(const ParsedWords& words) {
-  KLOCK_TRY(request, request_for_a_lock<ForceReleaseRequest>(words));
+  if (words.operands.empty()) return usage_error("the NAME or PATTERN is missing");
+  KLOCK_TRY(key, key_of(words));
+  ForceReleaseRequest request;
+  request.flags = flags_of(words);
+  request.names = words.operands;
+  request.key = std::move(key);
   request.id = value_of(words, "id");
   request.reason = value_of(words, "reason").value_or("");
   request.yes = is_given(words, "yes");
   request.now = is_given(words, "now");
   request.stale = is_given(words, "stale");
   if (request.id && request.id->empty()) return usage_error("--id is empty");
+  if (const char* const option = request.option_for_single_name();
+      option != nullptr && request.names.size() > 1)
+    return usage_error(std::string(option) + " needs exactly one NAME");
   return request;
 }
 

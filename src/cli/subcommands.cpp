@@ -306,13 +306,16 @@ constexpr std::string_view k_force_notes =
     R"(Shows who holds NAME, and asks you to confirm; without a terminal, use --yes.
 The holder, on any host, then stops its command and releases the lock, so the
 next job does not overlap. Without --id, every holder of NAME is stopped.
+A NAME with * is a pattern for held locks. It leaves out holds of acquire --for,
+of --min-hold, of other programs, and of this command's callers. --id, --key,
+--now and --stale need a single name.
 
 Exit status:
   0         done
-  1         nobody holds the lock, or nothing was released
+  1         nobody holds any of the locks, or nothing was released
   64        wrong usage
   69        store unreachable
-  75        the holder has not stopped within -w
+  75        a holder has not stopped within -w
   77, 78    store refused access, configuration wrong
 )";
 
@@ -437,11 +440,13 @@ constexpr Syntax k_subcommands[] = {
      .operands = {a_lock("pattern")},
      .perform = perform<watch_request, watch>},
     {.command = "force-release",
-     .usage = "[OPTIONS] NAME",
+     .usage = "[OPTIONS] NAME...",
      .summary = "stop the holder of a lock, and free the lock",
-     .examples = "  klock force-release nightly             ask, stop the job, free the lock\n",
+     .examples = "  klock force-release nightly             ask, stop the job, free the lock\n"
+                 "  klock force-release 'feed:*' mail       the same for several jobs\n",
      .notes = k_force_notes,
      .operands = {a_lock()},
+     .operand_repeats = true,
      .perform = perform<force_release_request, force_release>},
     {.command = "log",
      .usage = "[OPTIONS] [NAME]",

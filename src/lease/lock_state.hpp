@@ -47,6 +47,12 @@ struct Holder {
   // Whether this is only a grant that its waiter has not taken up, or a vote in a Redlock.
   bool is_unconfirmed() const { return fence == 0 && !foreign && !cooldown; }
 
+  // Whether this is a cooldown or a hold of `acquire --for`. A hold with neither a pid nor a program counts
+  // too, because the local store does not show the program of another user's hold.
+  bool has_planned_end() const {
+    return cooldown || who.maintenance || (who.pid == 0 && who.program.empty());
+  }
+
   // The time since the last renewal, if the next renewal is overdue by more than half an interval; otherwise
   // nullopt. Such a holder may be frozen, cut off or dead.
   std::optional<Milliseconds> unrenewed_for() const {

@@ -46,7 +46,7 @@ LAYERS = {
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
     "store/rules": [".", "driver"],
     "store/postgres": ["wire", "sql", "doctor", "."],
-    "app": ["settings", ".", "users", "stop", "wait", "items", "lookup", "holds", "marks", "nesting", "jobs", "reports", "moves", "locking", "keeper", "script", "run", "each/list", "each/holds", "each", "each/whole_list", "each/processes", "gate", "flock", "dry_run"],
+    "app": ["settings", ".", "users", "stop", "wait", "items", "lookup", "holds", "marks", "nesting", "jobs", "force", "reports", "moves", "locking", "keeper", "script", "run", "each/list", "each/holds", "each", "each/whole_list", "each/processes", "gate", "flock", "dry_run"],
 }
 
 # The module and the layer of each folder.

@@ -42,7 +42,8 @@ class Drain {
     KLOCK_CHECK(ask(state.holders));
     if (SelfDeadlockCheck own(SelfDeadlockCheck::Purpose::wait, {}); own.is_in_the_way(context_, state))
       return own.report(context_, batch_.as_typed(), true, k_exit_busy).value_or(k_exit_busy);
-    HoldWatch watch(context_, batch_, std::move(state.holders), seen_at);
+    HoldWatch watch(context_, {{.lock = batch_, .holders = std::move(state.holders), .waiters = {}}},
+                    seen_at);
     return await_end(watch);
   }
 

@@ -14,13 +14,6 @@ namespace {
 // without a pause.
 constexpr Duration k_least_overdue_pause = std::chrono::milliseconds(100);
 
-// Whether `holder` is a cooldown or a maintenance hold (--for), which are never overdue. A hold with neither
-// a pid nor a program counts as maintenance, because the local store does not show the program of another
-// user's hold.
-bool has_planned_end(const Holder& holder) {
-  return holder.cooldown || holder.who.maintenance || (holder.who.pid == 0 && holder.who.program.empty());
-}
-
 // Whether `holder` keeps out a claim in `mode`. The answer is yes in all cases but one: a reader does not
 // keep out a claim for a slot while no writer is waiting in the queue.
 bool is_in_the_way(const Holder& holder, const LockState& state, Mode mode) {
@@ -54,7 +47,7 @@ bool Overdue::check(const Context& context, const LockState& state, Mode mode) {
   holder_.reset();
   Duration oldest{};
   for (const Holder& holder : state.holders) {
-    if (holder.held <= oldest || has_planned_end(holder) || !is_in_the_way(holder, state, mode)) continue;
+    if (holder.held <= oldest || holder.has_planned_end() || !is_in_the_way(holder, state, mode)) continue;
     oldest = *holder.held;
     if (oldest > limit) holder_ = holder;
   }

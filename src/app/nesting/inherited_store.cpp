@@ -116,6 +116,14 @@ void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
   }
 }
 
+// A key is that of a single name.
+template <class Request>
+void inherit_for_several(Request& request) {
+  Request there = request;
+  inherit_for_names(there.names, there.flags, there.key);
+  if (!there.key || there.names.size() == 1) request = std::move(there);
+}
+
 bool has_store_option(const RawValues& flags) {
   return flags.contains("url") || flags.contains("config");
 }
@@ -215,9 +223,7 @@ void inherit_store(RunRequest& request) {
 }
 
 void inherit_store(StatusRequest& request) {
-  StatusRequest there = request;
-  inherit_for_names(there.names, there.flags, there.key);
-  if (!there.key || there.names.size() == 1) request = std::move(there);
+  inherit_for_several(request);
 }
 
 void inherit_store(LogRequest& request) {
@@ -234,7 +240,7 @@ void inherit_store(WaitRequest& request) {
 }
 
 void inherit_store(ForceReleaseRequest& request) {
-  inherit_for_names({request.name}, request.flags, request.key);
+  inherit_for_several(request);
 }
 
 void inherit_store(OnceRequest& request) {

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -18,11 +19,14 @@ constexpr Duration k_log_delay = std::chrono::seconds(1);
 
 }  // namespace
 
-HoldWatch::HoldWatch(const Context& context, LockName lock, std::vector<Holder> holders, Instant seen_at)
-    : context_(context), lock_(std::move(lock)) {
-  for (Holder& holder : holders) {
-    if (holder.held) seen_wall_ms_ = std::min(seen_wall_ms_, holder.since_wall_ms + holder.held->count());
-    holds_.push_back({std::move(holder), seen_at});
+HoldWatch::HoldWatch(const Context& context, std::vector<LockState> states, Instant seen_at)
+    : context_(context) {
+  for (LockState& state : states) {
+    for (Holder& holder : state.holders) {
+      if (holder.held) seen_wall_ms_ = std::min(seen_wall_ms_, holder.since_wall_ms + holder.held->count());
+      holds_.push_back({locks_.size(), std::move(holder), seen_at});
+    }
+    locks_.push_back(std::move(state.lock));
   }
 }
 
@@ -40,15 +44,14 @@ Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standin
   std::optional<Instant> away_since;
   for (Backoff pauses(k_first_watch_pause, k_longest_watch_pause); !are_all_over();) {
     const Instant sent = BootClock::now();
-    const auto state = context_.store->inspect(lock_, context_.deadline(), {});
+    const Status polled = poll();
     const bool is_late = BootClock::now() >= limit;
-    away_since = state ? std::nullopt : std::optional(away_since.value_or(sent));
-    if (!state &&
-        (is_late || !is_transient(state.error().kind) || BootClock::now() - *away_since >= longest_outage))
-      return Unexpected(state.error());
-    if (state) update(*state, sent);
+    away_since = polled ? std::nullopt : std::optional(away_since.value_or(sent));
+    if (!polled &&
+        (is_late || !is_transient(polled.error().kind) || BootClock::now() - *away_since >= longest_outage))
+      return Unexpected(polled.error());
     for (const WatchedHold& hold : holds_)
-      if (state && !hold.missed_at) on_standing(hold);
+      if (polled && !hold.missed_at) on_standing(hold);
     if (is_late || are_all_over()) break;
     // Most stops are over at once, and must not have to log in to a full server again.
     const Instant earliest =
@@ -59,7 +62,24 @@ Status HoldWatch::wait(const std::function<void(const WatchedHold&)>& on_standin
   return {};
 }
 
-void HoldWatch::update(const LockState& state, Instant sent) {
+// Reads each lock that has a hold which is not over.
+Status HoldWatch::poll() {
+  for (auto first = holds_.begin(); first != holds_.end();) {
+    const auto last = std::ranges::upper_bound(holds_, first->place, {}, &WatchedHold::place);
+    const std::span<WatchedHold> holds(std::exchange(first, last), last);
+    if (std::ranges::all_of(holds, &WatchedHold::is_over)) continue;
+    const Instant sent = BootClock::now();
+    KLOCK_TRY(state, context_.store->inspect(lock_of(holds.front()), context_.deadline(), {}));
+    update(holds, state, sent);
+    const auto is_missing = [](const WatchedHold& hold) { return hold.missed_at && !hold.is_over; };
+    if (awaits_forgotten_ && std::ranges::any_of(holds, is_missing)) read_log();
+    for (WatchedHold& hold : holds)
+      if (is_missing(hold)) hold.is_over = !awaits_forgotten_ || !may_come_back(hold);
+  }
+  return {};
+}
+
+void HoldWatch::update(std::span<WatchedHold> holds, const LockState& state, Instant sent) {
   std::map<std::uint64_t, const Holder*> by_fence;
   std::map<std::string, const Holder*> by_id;
   for (const Holder& now : state.holders) {
@@ -67,7 +87,7 @@ void HoldWatch::update(const LockState& state, Instant sent) {
     by_fence.emplace(now.fence, &now);
     by_id.emplace(now.id, &now);
   }
-  for (WatchedHold& hold : holds_) {
+  for (WatchedHold& hold : holds) {
     if (hold.is_over) continue;
     Holder& holder = hold.holder;
     // Holds are matched by fence, because a hold that is left to another user's run takes that run's id. A
@@ -83,10 +103,6 @@ void HoldWatch::update(const LockState& state, Instant sent) {
       hold.may_have_expired = holder.expires_in && *hold.missed_at >= hold.seen_at + *holder.expires_in;
     }
   }
-  const auto is_missing = [](const WatchedHold& hold) { return hold.missed_at && !hold.is_over; };
-  if (awaits_forgotten_ && std::ranges::any_of(holds_, is_missing)) read_log();
-  for (WatchedHold& hold : holds_)
-    if (is_missing(hold)) hold.is_over = !awaits_forgotten_ || !may_come_back(hold);
 }
 
 // If the log cannot be read, a missing hold counts as released, as it nearly always is.
@@ -123,11 +139,12 @@ void HoldWatch::read_log() {
   can_read_log_ = page || is_transient(page.error().kind);
   has_log_ = page && !page->may_be_cut;
   if (!page) return;
-  std::map<std::string, WatchedHold*> by_id;
-  for (WatchedHold& hold : holds_) by_id.emplace(hold.holder.id, &hold);
+  std::map<std::pair<std::string, std::string>, WatchedHold*> by_key_and_id;
+  for (WatchedHold& hold : holds_) by_key_and_id.emplace(std::pair(lock_of(hold).key, hold.holder.id), &hold);
   for (const Event& event : page->events) {
-    if (event.lock.key != lock_.key || !by_id.contains(event.id)) continue;
-    WatchedHold& hold = *by_id.at(event.id);
+    const auto found = by_key_and_id.find({event.lock.key, event.id});
+    if (found == by_key_and_id.end()) continue;
+    WatchedHold& hold = *found->second;
     if (ends_hold(event.kind)) hold.end = event;
     if (!event.unstopped.empty()) hold.warning = event;
   }
@@ -143,7 +160,7 @@ std::optional<Warning> HoldWatch::doubt_about(const WatchedHold& hold) const {
   // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
   const bool is_lost = end && end->kind == EventKind::lost;
   // Nor does it for a locked descriptor, as the steps of that script have no token.
-  if (is_released || (!is_lost && !flock_path(lock_.name) && provably_dead(holder.who, holder.id)))
+  if (is_released || (!is_lost && !flock_path(lock_of(hold).name) && provably_dead(holder.who, holder.id)))
     return std::nullopt;
   std::string what = "its lease ran out without an answer from its holder";
   if (is_lost) what = "its holder has lost the lock (" + escape_text(end->reason) + ")";

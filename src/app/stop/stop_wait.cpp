@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/stop/stop_wait.hpp"
 
-#include "app/stop/hold_watch.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 
@@ -15,8 +14,8 @@ constexpr Duration k_incomplete_stop_time = std::chrono::seconds(1);
 
 class StopWait {
  public:
-  StopWait(const StopContext& stop, std::vector<Holder> asked, Instant seen_at)
-      : stop_(stop), watch_(stop.context, stop.lock, std::move(asked), seen_at) {}
+  StopWait(const StopContext& stop, std::vector<LockState> asked, Instant seen_at)
+      : stop_(stop), watch_(stop.context, std::move(asked), seen_at) {}
 
   Result<bool> run() {
     const Status waited = watch_.wait([this](const WatchedHold& hold) { tell_wait(hold); });
@@ -26,7 +25,7 @@ class StopWait {
       } else if (waited) {
         tell_timeout(hold);
       } else {
-        stop_.tell(hold.holder, "cannot see whether the holder has stopped; the request to stop stands", {});
+        stop_.tell(hold, "cannot see whether the holder has stopped; the request to stop stands", {});
       }
     }
     KLOCK_CHECK(waited);
@@ -37,34 +36,34 @@ class StopWait {
   void tell_wait(const WatchedHold& hold) {
     const Holder& holder = hold.holder;
     if (holder.unrenewed_for() && !logged_.contains(&hold)) {
-      stop_.tell(holder, describe_unrenewed(holder),
+      stop_.tell(hold, describe_unrenewed(holder),
                  "its lease ends in " + human_duration(*holder.expires_in) + ", or " + k_remove_hint);
       told_.insert(&hold);
       log_request(hold);
     }
     if (watch_.waited() >= k_quick_hold_wait && told_.insert(&hold).second)
-      stop_.tell(holder, "asked to stop; waiting for its holder", {});
+      stop_.tell(hold, "asked to stop; waiting for its holder", {});
   }
 
   void tell_end(const WatchedHold& hold) {
     const Holder& holder = hold.holder;
     if (hold.warning)
-      return stop_.tell(holder, "the hold has ended, but " + escape_text(hold.warning->unstopped),
+      return stop_.tell(hold, "the hold has ended, but " + escape_text(hold.warning->unstopped),
                         hold.warning->who.host.empty()
                             ? "check the hosts to which the job has passed its token"
                             : "check that process on " + escape_text(hold.warning->who.host));
     const auto doubt = watch_.doubt_about(hold);
     if (!doubt)
-      return stop_.tell(holder, "the hold has ended",
+      return stop_.tell(hold, "the hold has ended",
                         holder.who.pid > 0
                             ? ""
                             : "it named no process, so no work was stopped, except runs that had joined it");
-    stop_.tell(holder, doubt->what, doubt->hint);
+    stop_.tell(hold, doubt->what, doubt->hint);
     log_request(hold);
   }
 
   void tell_timeout(const WatchedHold& hold) {
-    stop_.tell(hold.holder,
+    stop_.tell(hold,
                "its holder has not let go in time, and its work may still run; the request to stop stands",
                std::string("wait longer with -w, or ") + k_remove_hint);
     if (stop_.context.settings.wait.value != Duration::zero()) log_request(hold);
@@ -77,7 +76,7 @@ class StopWait {
     Event event;
     event.wall_us = wall_us();
     event.kind = EventKind::stop_requested;
-    event.lock = stop_.lock;
+    event.lock = watch_.lock_of(hold);
     event.id = hold.holder.id;
     event.who = hold.holder.who;
     event.by = stop_.request.by;
@@ -93,7 +92,7 @@ class StopWait {
 
 }  // namespace
 
-Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at) {
+Result<bool> await_stop(const StopContext& stop, std::vector<LockState> asked, Instant seen_at) {
   return StopWait(stop, std::move(asked), seen_at).run();
 }
 

@@ -2,7 +2,7 @@
 // The second half of `klock force-release`: waiting for holders that were asked to stop.
 #pragma once
 
-#include "app/context.hpp"
+#include "app/stop/hold_watch.hpp"
 
 #include <functional>
 #include <string>
@@ -12,16 +12,15 @@ namespace klock {
 
 struct StopContext {
   const Context& context;
-  const LockName& lock;
   const StopRequest& request;
-  // Prints a message about one of the holders: what happened, and a hint.
-  std::function<void(const Holder&, const std::string&, const std::string&)> tell;
+  // Prints a message about a hold: what happened, and a hint.
+  std::function<void(const WatchedHold&, const std::string&, const std::string&)> tell;
 };
 
-// Blocks until the holds in `asked` have ended (returns true) or --wait runs out (returns false). `seen_at`
+// Blocks until the holders of `asked` have ended (returns true) or --wait runs out (returns false). `seen_at`
 // is a time just before `asked` was read from the store. Reports for each hold whether its holder has stopped
 // the work. If a holder does not answer, the stop request is logged. Errors: the store's.
-Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at);
+Result<bool> await_stop(const StopContext& stop, std::vector<LockState> asked, Instant seen_at);
 
 // For a holder that has obeyed `request`, before its release: logs a `warning` about work that goes on, so
 // that await_stop() repeats it. Best effort; blocks for a second at most.

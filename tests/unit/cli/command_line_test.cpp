@@ -267,14 +267,15 @@ TEST(Requests, ForceRelease) {
   const auto request = force_release_request(
       *split("force-release", {"n", "--id", "abc", "--reason", "stuck", "-y", "--now", "-w", "5s"}));
   ASSERT_TRUE(request.has_value());
-  EXPECT_EQ(request->name, "n");
+  EXPECT_EQ(request->names, std::vector<std::string>{"n"});
   EXPECT_EQ(request->id, "abc");
   EXPECT_EQ(request->reason, "stuck");
   EXPECT_TRUE(request->yes && request->now);
   EXPECT_FALSE(request->stale);
   EXPECT_EQ(flag_of(request->flags, "wait"), "5s");
   EXPECT_FALSE(force_release_request(*split("force-release", {})).has_value());
-  EXPECT_FALSE(force_release_request(*split("force-release", {"a", "b"})).has_value());
+  EXPECT_TRUE(force_release_request(*split("force-release", {"a", "b"})).has_value());
+  EXPECT_FALSE(force_release_request(*split("force-release", {"a", "b", "--now"})).has_value());
   EXPECT_FALSE(force_release_request(*split("force-release", {"a", "--id="})).has_value());
 }
 

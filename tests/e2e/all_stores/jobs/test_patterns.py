@@ -39,14 +39,6 @@ def test_the_name_of_a_job_is_no_pattern(anywhere):
 
 
 @three_kinds
-def test_force_release_refuses_a_pattern_and_names_its_held_locks(anywhere):
-    holders = [anywhere.hold(name) for name in ("b:1", "b:2")]
-    done = anywhere.run("force-release", "--yes", "b:*")
-    assert done.status == 64 and "b:1, b:2" in done.err and [holder.status for holder in holders] == [None] * 2
-    assert anywhere.run("force-release", "--yes", "c:*").status == 1
-
-
-@three_kinds
 def test_wait_outlasts_a_run_that_is_queued_behind_min_hold(anywhere):
     assert anywhere.run("run", "--min-hold", "2s", "n", "true").status == 0
     (queued,) = anywhere.queue("n", 1, "sh", "-c", "echo up; until test -e go; do sleep 0.02; done")
@@ -77,7 +69,7 @@ def test_a_check_leaves_out_its_own_job_unless_that_is_named(anywhere):
     assert (check("*", "monitor").status, check("*").status) == (1, 0)
 
 
-@on("local", "redis", "postgres")
+@three_kinds
 def test_watch_shows_the_ends_of_long_names(anywhere):
     for month in "May", "June":
         anywhere.hold(f"import:{'folder/' * 12}{month}.csv")

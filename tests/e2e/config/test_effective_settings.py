@@ -8,6 +8,7 @@ import time
 import pexpect
 import pytest
 
+SETTINGS = pathlib.Path(__file__).parents[3] / "src/config/settings.def"
 SAMPLE = pathlib.Path(__file__).parents[3] / "packaging/klock.toml"
 
 
@@ -26,17 +27,19 @@ def shown(klock, *words):
 
 def test_without_a_lease_the_ttl_does_not_limit_kill_after(on_local):
     assert on_local.run("run", "-k", "10", "n", "true").status == 0
-    assert shown(on_local, "run", "--ttl", "1", "n", "true")["kill-after"] == "5s"
+    # A third of the ttl would not be enough to clean up.
+    slow = "trap 'sleep 0.3; echo clean; exit' TERM; sleep 1000 & wait"
+    assert on_local.run("run", "--ttl", "200ms", "--max-hold", "1s", "n", "-c", slow).out == "clean\n"
 
 
 def test_the_defaults_of_the_sample_file_change_nothing(on_redis, config):
-    defaults = shown(on_redis, "run", "n", "true")
+    defaults = dict(re.findall(r'\.name = "([a-z-]+)",(?:(?!\.name).)*?\.preset = "(.*?)"', SETTINGS.read_text(), re.S))
     lines = [f"{key} = {value}\n" for key, value in re.findall(r"^#([a-z-]+) = (.*)", SAMPLE.read_text(), re.M)
              if value.strip('"') in (defaults.get(key), "false")]
     lines.remove('kill-after = "5s"\n')
     written = config("".join(lines))
-    short = ("run", "--ttl", "6", "n", "true")
-    assert shown(on_redis, written, *short).items() >= shown(on_redis, *short).items()
+    with_file, without = (on_redis.run("run", *file, "--dry-run", "--json", "--ttl", "6", "n", "true") for file in ([written], []))
+    assert len(lines) > 10 and (with_file.status, with_file.out) == (0, without.out)
 
 
 def test_kill_after_of_five_seconds_in_a_file_counts_as_set(on_redis, config):
@@ -51,11 +54,10 @@ def test_kill_after_of_five_seconds_in_a_file_counts_as_set(on_redis, config):
 def test_shown_is_what_counts(on_local, config):
     file = config('wait = "7m"\nconflict-exit-code = 0\ntree = false\nrecord-command = "name"\nmax-hold = "1h"\n')
     assert shown(on_local, file, "run", "n", "true").items() >= {("wait", "7m"), ("tree", "off"), ("record-command", "name")}
-    waits = shown(on_local, file, "wait", "n")
-    assert (waits["wait"], waits["conflict-exit-code"]) == ("forever", "75") and "max-hold" not in waits
-    assert shown(on_local, file, "force-release", "-y", "n")["wait"] == "30s"
-    assert shown(on_local, file, "acquire", "--for", "1h", "n")["conflict-exit-code"] == "75"
-    assert shown(on_local, file, "list").keys() == {"url", "prefix", "store-timeout"}
+    for words in ["wait", "n"], ["force-release", "-y", "n"]:
+        assert shown(on_local, file, *words).keys() == {"url"}
+    assert shown(on_local, file, "acquire", "--for", "1h", "n").keys() == {"url", "wait"}
+    assert shown(on_local, file, "list").keys() == {"url"}
 
 
 def test_nonblock_leaves_a_silent_server_its_time(on_redis, redis):

@@ -77,7 +77,7 @@ def test_prefix_from_the_environment_and_key_from_the_option(on_redis, client):
 
 def test_local_is_the_default(make_klock):
     klock = make_klock()
-    assert "local:" in klock.run("run", "-v", f"klock-test-{klock.mark}", "true").err
+    assert "(this host)" in klock.run("run", "-v", f"klock-test-{klock.mark}", "true").err
 
 
 def password_ways(klock, server, tmp_path, way):

@@ -79,8 +79,8 @@ def test_what_the_command_writes_into_the_file_stays(on_local, local_directory, 
 
 def test_in_a_default_directory_it_is_a_damaged_record(make_klock):
     klock = make_klock()
-    done = klock.run("run", "-v", klock.mark, "--", "true")
-    directory = pathlib.Path(done.err.split("released (local:")[1].split(")")[0])
+    assert klock.run("run", klock.mark, "--", "true").status == 0
+    directory = pathlib.Path(klock.state(klock.mark)["store"].removeprefix("local:"))
     path = directory / f"klock:{klock.mark}.lock"
     path.write_text("garbage")
     assert klock.run("run", klock.mark, "--", "true").status == 0 and not path.exists()

@@ -448,7 +448,7 @@ def test_an_error_of_the_fallback_names_the_fallback(host, line):
     host.path(f"/run/lock/klock-{NOBODY}").touch()  # root's file, where that user's directory belongs
     options = f"--url redis://127.0.0.1:{free_port()} --if-unavailable local"
     done = host.nobody.start_program("sh", "-c", line.format(options) + "; exit")
-    assert done.wait() != 0 and "(local:" in done.err and "redis://" not in done.err, done.err
+    assert done.wait() != 0 and "(this host)" in done.err and "redis://" not in done.err, done.err
 
 
 def test_the_fallback_of_a_descriptor_does_not_count_for_a_line_without_one(make_klock):

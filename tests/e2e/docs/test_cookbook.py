@@ -2,6 +2,7 @@
 """The recipes of klock-cookbook(7), and the examples of klock-run(1) and klock-flock(1), taken from their pages and run as they
 stand there."""
 import http.server
+import json
 import os
 import pathlib
 import re
@@ -36,7 +37,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("([^"]*)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 31 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 35 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -237,7 +238,7 @@ def test_ssh(kitchen):
 
 @pytest.fixture
 def monitor():
-    """A web server; `paths` are the requests that it has had."""
+    """A web server; `paths` are the requests that it has had, and `texts` what they have posted."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -245,8 +246,13 @@ def monitor():
             self.send_response(server.answer)
             self.end_headers()
 
+        def do_POST(self):
+            assert self.headers["Content-Type"] == "application/json"
+            server.texts.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["text"])
+            self.do_GET()
+
     with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
-        server.paths, server.answer = [], 200
+        server.paths, server.texts, server.answer = [], [], 200
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         yield server
         server.shutdown()
@@ -264,6 +270,37 @@ def test_pings(kitchen, monitor):
     assert kitchen.shell(command, KLOCK_PREFIX="next:").status == 0 and len(kitchen.logged()) == 2
     assert monitor.paths[2:] == ["/report/start", "/report/0"]
     assert not kitchen.left_out("Ping a monitoring service")
+
+
+def test_a_webhook_hears_once_of_a_problem_and_again_after_some_time(host, redis, monitor, tmp_path):
+    (script,) = blocks("An alert by webhook")
+    kitchen = Kitchen(host.root, tmp_path / "kitchen")
+    (host.work / "klock.toml").write_text(f'url = "{redis.url}"\n')
+    host.root.env["KLOCK_CONFIG"] = "/var/lib/work/klock.toml"
+
+    def alerts(life="6h"):
+        kitchen.program("alert", script.replace("6h", life))
+        before = len(monitor.texts)
+        kitchen.run("alert", f"http://127.0.0.1:{monitor.server_port}/hook")
+        return monitor.texts[before:]
+
+    def report(command):
+        host.root.run("run", "--expect", "26h", "report", command)
+
+    report("true")
+    assert alerts() == []
+    report("false")
+    monitor.answer = 503
+    assert len(alerts()) == 1
+    monitor.answer = 200
+    assert alerts()[0].startswith("report: failed") and alerts() == []
+    report("true")
+    assert alerts() == []
+    redis.kill()
+    assert redis.url in alerts("1ms")[0]
+    (host.work / "klock.toml").write_text("url = \n")
+    assert "klock.toml" in alerts()[0] and alerts() == []
+    assert not kitchen.left_out("An alert by webhook")
 
 
 def test_import(kitchen):

@@ -115,3 +115,12 @@ def test_chronic_prints_only_a_failure_and_klock_records_it(kitchen):
         assert kitchen.shell(cron_command(line)).out == mail
     assert story(kitchen.klock, "report") == ["failed", "exit 0", "exit 3"]
     assert not kitchen.left_out("Mail only after a failure")
+
+
+def test_a_pipeline_fails_with_its_first_program_and_keeps_the_last_dump(kitchen):
+    (line,) = blocks("A pipeline that fails with its first program")
+    for text, status in ("whole", 0), ("half", 3):
+        kitchen.program("pg_dump", f"echo {text}; exit {status}")
+        assert kitchen.run("dash", "-c", cron_command(line), SHELL="/bin/dash").status == status
+    assert story(kitchen.klock, "dump") == ["failed", "exit 0", "exit 3"] and kitchen.shell("zcat shop.gz").out == "whole\n"
+    assert not kitchen.left_out("A pipeline that fails with its first program")

@@ -105,9 +105,11 @@ def test_containers(make_klock, make_redis, tmp_path):
 
     lines = dict(line.split(None, 1) for line in dockerfile.splitlines())
     command = json.loads(lines["ENTRYPOINT"]) + json.loads(lines["CMD"])
-    assert lines["COPY"].split() == [command[0], command[-1], "/usr/local/bin/"]
+    assert lines["COPY"].split() == ["klock", command[-1], "/usr/local/bin/"]
     env = {"KLOCK_URL": server.url, "REDISCLI_AUTH": "secret"}
     kitchen.logs("nightly-report", "exec sleep 1000")
+    refused = kitchen.run(*AS_PROCESS_1, *command)
+    assert refused.status != 0 and "KLOCK_URL" in refused.err and not kitchen.logged()
     first = kitchen.start(*AS_PROCESS_1, *command, **env)
     wait_until(kitchen.logged, what="the job runs")
     assert kitchen.run(*AS_PROCESS_1, *command, **env).status == 0 and len(kitchen.logged()) == 1

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The README wraps its prose, and links every manual page; its klock commands work, and print what it shows. The commands that
-build and install are run by other tests, and no command is left out.
+build and install, and the steps of the move to a server, are run by other tests. No command is left out.
 
 --self-test: a wrong command, a wrong output, a command that nothing runs, and a line that is too wide are found."""
 
@@ -17,6 +17,7 @@ sys.path.insert(0, str(surfaces.ROOT / "tests/e2e"))
 sys.path.insert(0, str(surfaces.ROOT / "tests/support"))
 from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
+from support.readme import steps_of_move  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 from support.shapes import shape  # noqa: E402
 
@@ -55,9 +56,10 @@ class Reader:
                     "KLOCK_CONFIG": f"{directory}/klock.toml", "DATABASE_URL": database_url}
         for name in ("import", "sync", "report", "backup", "job", "manage"):
             script = directory / (name + (".py" if name == "manage" else ".sh"))
-            script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
+            script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("test -e repaired || exec sleep 1000\n" if name == "import" else ""))
             script.chmod(0o755)
-        (directory / "load.sh").write_text('#!/bin/sh\ngrep -q , "$1" || exit\n! grep -q long "$1" || exec sleep 1000\n')
+        (directory / "load.sh").write_text('#!/bin/sh\ngrep -q , "$1" || { echo line 7: no such customer; exit 1; }\n'
+                                           '! grep -q long "$1" || exec sleep 1000\n')
         (directory / "load.sh").chmod(0o755)
         (directory / "in").mkdir()
         for month, text in ("March", "broken"), ("April", "1,2"), ("August", "3,4"), ("May", "long,1"), ("June", "long,2"):
@@ -65,7 +67,7 @@ class Reader:
 
     def start(self, line):
         self.typed.add(bare(line))
-        for shown, ours in (("sudo ", ""), ("/var/lock", "."), ("--url local: ", f"--url {self.local_url} ")):
+        for shown, ours in (("sudo ", ""), ("/var/lock", ".")):
             line = line.replace(shown, ours)
         script = self.directory / f"line{len(self.jobs)}"  # A line may call its own script.
         script.write_text(f"#!/bin/sh\n{line}\n")
@@ -85,9 +87,9 @@ class Reader:
 
 def set_up(reader, text):
     """A store without a server, and the night before the examples."""
-    (reader.directory / "klock.toml").write_text(f'url = "{reader.local_url}"\n')
+    (reader.directory / "klock.toml").write_text(f'url = "{reader.local_url}"\nrecord-output = true\n')  # as the default store does
     yield from cron_lines(reader, text)
-    reader.run('klock run --record-output --output backup.log backup -c '
+    reader.run('klock run --output backup.log backup -c '
                '"echo pg_dump: error: could not write to output file: No space left on device >&2; exit 1"')
 
 
@@ -110,21 +112,32 @@ def terminal(reader, text):
 def silent_lines(reader, lines):
     for line in lines:
         end = reader.run(line.replace("\\", ""))
-        if end[1] != 0 or not re.fullmatch(r"added 2 of 2 marks, .*\n" if "restore" in line else "", end[0]):
+        if end != ("", 0):
             yield f"{line}: {end}"
 
 
 def cron_lines(reader, text):
-    return silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){0,5}(klock .*)$", text, re.M))
+    return silent_lines(reader, re.findall(r"^    (?:[\d*/]+ ){5}(klock .*)$", text, re.M))
+
+
+def repair(reader, text):
+    """Two jobs hang, and a start by cron waits for one of them."""
+    lines = ["run nightly ./import.sh", "run feed:a sleep 1000", "run nightly touch cron.ran"]
+    jobs = []
+    for line, state in zip(lines, ["held by", "feed:a: held", "waiting"]):
+        jobs.append(reader.start(f"exec klock {line}"))
+        wait_until(lambda shown=state: shown in reader.run("klock status nightly feed:a")[0], timeout=30, what=state)
+    wait_until(lambda: reader.runs_of("import") == 2, timeout=30, what="the job runs")
+    (reader.directory / "repaired").touch()
+    for line in re.findall(r"^    (klock .*)$", text, re.M):
+        if (end := reader.run(line))[1] != 0:
+            yield f"{line}: {end}"
+    if (ends := [job.wait(60) for job in jobs], reader.runs_of("import")) != ([79, 79, 75], 3):
+        yield f"the repair has ended the jobs with {ends}"
 
 
 def many_hosts(reader, text):
-    """Moves to the server."""
-    (configuration,) = re.findall(r"```toml\n(.*?)```", text, re.S)
-    (reader.directory / "klock.toml").write_text(configuration.replace("redis://redis.example.com", reader.url))
-    output, status = reader.run("klock doctor")
-    if status not in (0, 1):  # a server that has just started gets a warning
-        yield f"klock doctor: {output}"
+    (reader.directory / "klock.toml").write_text(f'url = "{reader.url}"\n')
     yield from cron_lines(reader, text)
 
 
@@ -143,6 +156,8 @@ def in_sentences(reader, text):
 
 def left_out(reader, text):
     elsewhere = {line for line, (file, words) in ELSEWHERE.items() if words in (surfaces.ROOT / file).read_text()}
+    # tests/e2e/local_store/test_readme_move.py runs these.
+    elsewhere |= {bare(line) for step in steps_of_move(text) for line in step}
     for line in sorted(commands(text) - reader.typed - elsewhere):
         yield f"no test runs: {line}"
 
@@ -154,9 +169,9 @@ def faults(text):
         server = RedisServer(pathlib.Path(scratch))
         reader = Reader(pathlib.Path(scratch), server.url, database.url)
         try:
-            without_server, _, with_server = text.partition("## Many hosts")
-            return [*found, *set_up(reader, without_server), *terminal(reader, text), *many_hosts(reader, with_server),
-                    *other_tools(reader, text), *in_sentences(reader, text), *left_out(reader, text)]
+            without_server, with_server = text.partition("## Many hosts")[0], text.partition("### Jobs on a server")[2]
+            return [*found, *set_up(reader, without_server), *terminal(reader, text), *repair(reader, without_server),
+                    *many_hosts(reader, with_server), *other_tools(reader, text), *in_sentences(reader, text), *left_out(reader, text)]
         finally:
             reader.run(f"klock force-release --url {reader.local_url} import --yes")
             for job in reader.jobs:

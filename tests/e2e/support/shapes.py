@@ -2,7 +2,7 @@
 """Compares a sample in the docs with real output, apart from what varies from run to run."""
 import re
 
-VARYING = {r"local:[^)]+": "LOCAL", r"redis://[\w.:]+": "URL",
+VARYING = {r"local:[^)]+|this host(?=\))": "LOCAL", r"redis://[\w.:]+": "URL",
            r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r" on \S+ (?=for|at)": " on HOST ",
            r"(today|\w+ \d+) \d\d:\d\d +\S+": "WHEN AND WHERE", r"([\d.]+(ms|[smhd]))+\b": "TIME", r"\d+": "N",

@@ -77,13 +77,11 @@ class LockWait {
     if (!own && overdue_.found())
       return run_.outcome.settle(Outcome::overdue, overdue_.report(context, run_.request));
     const bool is_checked = pauses_ && !pauses_->paused_name().empty();
-    const bool may_ignore_pause =
-        !run_.request.ignore_pause && (pool_ == nullptr || !pool_->are_all_items_paused());
     if (options_.on_busy)
       options_.on_busy(busy);
     else if (!own)
       report_busy(context, is_checked ? pauses_->paused_name() : run_.failed_name(), busy, waits, status,
-                  run_.request.items.size(), may_ignore_pause);
+                  run_.request.items.size(), ignore_pause());
     run_.outcome.settle(Outcome::busy, own.value_or(status));
   }
 
@@ -107,6 +105,11 @@ class LockWait {
   }
 
  private:
+  IgnorePause ignore_pause() const {
+    if (pool_ != nullptr && pool_->are_all_items_paused()) return IgnorePause::would_not_help;
+    return run_.request.ignore_pause ? IgnorePause::is_given : IgnorePause::would_help;
+  }
+
   void use_mark(const Mark& mark) {
     const Context& context = run_.context();
     const Claim& claim = run_.plan.claims.front();

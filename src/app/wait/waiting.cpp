@@ -42,12 +42,19 @@ std::string why_no_wait(const Setting<std::optional<Duration>>& wait) {
   return "it does not wait because of " + (wait.from_file() ? "'" + wait.typed + "' in " : "") + wait.where;
 }
 
-// A mail from cron must not lead anybody to put --ignore-pause into the crontab.
-std::string advice_for_pause(const Context& context, const Pause& pause, bool may_ignore) {
-  const std::string resume = "'" + context.command("resume") + "' ends the pause";
-  if (pause.binds_all_users) return resume + ", if root runs it";
-  return may_ignore && isatty(STDERR_FILENO) == 1 ? resume + ", and --ignore-pause starts only this line"
-                                                  : resume;
+std::string advice_for_pause(const Context& context, const Pause& pause, IgnorePause option) {
+  std::string resume = "'" + context.command("resume") + "' ends the pause";
+  if (pause.binds_all_users) {
+    resume += ", if root runs it";
+    if (option == IgnorePause::is_given)
+      resume += "; --ignore-pause passes only a pause that this user has set";
+  } else if (option == IgnorePause::is_given) {
+    resume += "; --ignore-pause passes only a pause that was there at the start";
+  } else if (option == IgnorePause::would_help && isatty(STDERR_FILENO) == 1) {
+    // A mail from cron must not lead anybody to put the option into the crontab.
+    resume += ", and --ignore-pause starts only this line";
+  }
+  return resume;
 }
 
 }  // namespace
@@ -80,10 +87,10 @@ std::string busy_text(const Busy& busy) {
 }
 
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status,
-                 std::size_t items, bool may_ignore_pause) {
+                 std::size_t items, IgnorePause option) {
   const std::string what =
       items > 1 && !busy.pause ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
-  const std::string advice = busy.pause            ? advice_for_pause(context, *busy.pause, may_ignore_pause)
+  const std::string advice = busy.pause            ? advice_for_pause(context, *busy.pause, option)
                              : waited || busy.full ? ""
                                                    : why_no_wait(context.settings.wait);
   status == k_exit_ok ? context.explain(name, what, advice) : context.tell(name, what, advice);

@@ -16,12 +16,14 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun);
 // Says why the lock was not acquired, in a text that begins with "busy".
 std::string busy_text(const Busy& busy);
 
+// --ignore-pause, as far as the advice for a paused line goes.
+enum class IgnorePause { would_not_help, would_help, is_given };
+
 // Reports that the lock is busy, and who holds it. Unless `waited` is set or the queue was full, a hint names
 // the setting that prevented the wait. If `status` is 0, prints only under -v: the user expects the lock to
 // be busy at times, and cron must not mail the message. `items` is the size of the pool of --one-of.
-// `may_ignore_pause`: the line lacks --ignore-pause, which would pass such a pause of the user's.
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status,
-                 std::size_t items = 0, bool may_ignore_pause = false);
+                 std::size_t items = 0, IgnorePause option = IgnorePause::would_not_help);
 
 // How the klock process is to end: with an exit status, or by dying of a signal.
 struct ExitResult {

@@ -75,7 +75,7 @@ def test_a_pause_that_is_set_during_the_wait_is_obeyed(anywhere, name, was_pause
     wait_until(lambda: "waiting" in waiter.err, timeout=10, what="it waits")
     pause_anew(anywhere, name)
     let_go(holder)
-    assert (waiter.wait(), waiter.out) == (75, "") and "hands off" in waiter.err
+    assert (waiter.wait(), waiter.out) == (75, "") and "hands off" in waiter.err and "there at the start" in waiter.err
     assert anywhere.admin.is_free("n")
 
 
@@ -186,6 +186,7 @@ def test_the_pause_of_root_binds_other_users(host, has_own_pause):
     pause_anew(host.root)
     for done in host.nobody.run("run", "--ignore-pause", "n", "echo", "ran"), each.run(host.nobody, "a", "--ignore-pause", each.ECHO):
         assert (done.status, done.out) == (75, "") and "hands off" in done.err and "if root runs it" in done.err
+        assert "only a pause that this user has set" in done.err
     assert host.root.run("run", "--ignore-pause", "n", "true").status == 0
 
 

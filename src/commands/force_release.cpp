@@ -170,7 +170,7 @@ int force_release(const ForceReleaseRequest& request) {
                  "--stale removes only what is proven dead"});
   if (!request.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0))
     return fail({ErrorKind::usage, "there is no terminal to ask for confirmation",
-                 "add --yes, and --id to name the hold you mean"});
+                 request.names.size() == 1 ? "add --yes, and --id to name the hold you mean" : "add --yes"});
   return ForcedRelease(request, *context, subject).run();
 }
 

@@ -79,7 +79,9 @@ void ForcedLock::show_holds(const SparedHolds* spared) {
 // Several jobs may share the run's lock, so the advice names the run's hold.
 void ForcedLock::tell_of_free_lock() {
   const auto job = job_of_free_lock(context_, state_.lock, key_);
-  if (!job || !job->current) return no("nobody holds it", {});
+  if (!job || !job->current)
+    return no("nobody holds it",
+              has_wildcard(name_) && name_.find('*') == name_.npos ? "only a * makes a pattern here" : "");
   const auto lock = [&](const std::string& options) {
     return arguments_for_lock(context_, job->lock.name, job->current->key, options);
   };

@@ -426,7 +426,7 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   const LockName& lock = request.lock;
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
   const std::string json = request_json(request.stop, shown.id);
-  Client client(topology_, keys.key, {}, RoleCheck{});
+  Client client(topology_, keys.key, {}, RoleCheck{}, idle_);
   // Check the server's role with a harmless command first. If the script were sent together with the check, a
   // server in the wrong role would run it all the same.
   auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{});

@@ -122,6 +122,17 @@ def test_a_pattern_leaves_out_the_lock_of_plain_flock(anywhere):
     assert force(anywhere, "./f*").status == 0 and (plain.status, ours.wait()) == (None, 79)
 
 
+def test_more_locks_need_no_more_logins_to_redis(on_redis, client):
+    def logins_to_release(count):
+        for number in range(count):
+            assert on_redis.run("acquire", "--no-keeper", f"n:{number}").status == 0
+        before = client.info("stats")["total_connections_received"]
+        assert force(on_redis, "n:*").status == 0
+        return client.info("stats")["total_connections_received"] - before
+
+    assert logins_to_release(5) == logins_to_release(1) and held(on_redis) == []
+
+
 def test_a_pattern_leaves_out_the_key_of_another_program(on_redis, client):
     client.set("klock:app:1", "theirs")
     waiter, holder = on_redis.queue_for("klock:app:1"), on_redis.hold("app:2", "--key", "elsewhere")
@@ -133,7 +144,8 @@ def test_a_pattern_leaves_out_the_key_of_another_program(on_redis, client):
 def test_only_a_star_makes_a_pattern_and_not_in_the_name_of_a_held_lock(anywhere):
     anywhere.hold("a1")
     script = shells.hold(anywhere, "'a*'")
-    assert force(anywhere, "a?", "a[12]").status == 1
+    done = force(anywhere, "a?", "a[12]")
+    assert (done.status, done.err.count("only a * makes a pattern")) == (1, 2)
     assert force(anywhere, "--id", script.token[:12], "a*").status == 0 and held(anywhere) == ["a1"]
 
 

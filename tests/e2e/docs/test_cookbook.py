@@ -294,6 +294,7 @@ def test_a_webhook_hears_once_of_a_problem_and_again_after_some_time(host, redis
     assert len(alerts()) == 1
     monitor.answer = 200
     assert alerts()[0].startswith("report: failed") and alerts() == []
+    assert "alert" not in host.root.run("doctor").out
     report("true")
     assert alerts() == []
     redis.kill()

@@ -42,7 +42,7 @@ def lines_of(host, file):
 
 def test_no_job_overlaps_or_repeats_and_each_host_keeps_its_backup(hosts, make_redis):
     text = README.read_text()
-    (backup, check, forget), (pause,), (url,), (doctor,), (move,), (resume,) = steps_of_move(text)
+    (backup, check, forget), (pause,), (url,), (doctor,), (move,), (resume_here, resume) = steps_of_move(text)
     first, second = hosts
     server = make_redis("--requirepass", "secret", "--appendonly", "yes")
     assert shells.run(first.nobody, REPORT).status == 0
@@ -73,13 +73,13 @@ def test_no_job_overlaps_or_repeats_and_each_host_keeps_its_backup(hosts, make_r
     assert examined.wait() == 1 and re.search("move .*import, report", examined.out) and not import_starts(first)
 
     assert [start(host, move, ann).wait() for host in hosts for ann in (host.root, host.nobody)] == [0] * 4
-    assert not import_starts(first) and not import_starts(second)
+    assert [start(host, resume_here).wait() for host in hosts] == [0, 0] and not any(map(import_starts, hosts))
 
     assert start(second, resume).wait() == 0
     running = second.nobody.hold("import")
     assert not import_starts(first)
     let_go(running)
-    assert import_starts(first)
+    assert import_starts(first) and first.nobody.run("run", "--url", "local:", "import", "true").status == 0
     assert [shells.run(host.nobody, REPORT).status for host in hosts] == [0, 0]
     assert lines_of(first, "ran") == 1 and not (second.work / "ran").exists()
     assert [start(host, cron_command(line)).wait() for host in hosts for line in (backup, check)] == [0] * 4

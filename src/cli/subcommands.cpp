@@ -277,7 +277,8 @@ that is under way goes on; force-release stops it. A NAME with *, ? or [ is a
 pattern for the jobs that 'klock jobs' shows. A pattern never shortens or ends
 a pause that was made by name. A pattern without a * also stands for its
 literal name, so it succeeds even if it matches no job. In the default store,
-root's pause binds all users.
+root's pause binds all users. To start a paused job by hand, add --ignore-pause
+to its line.
 
 Exit status:
   0         done

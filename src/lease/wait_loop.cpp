@@ -256,4 +256,12 @@ Result<AcquireResult> acquire(Acquisition& acquisition, const WaitPolicy& policy
   return Wait(acquisition, policy, interrupt, observer).run();
 }
 
+Result<Attempt> give_back(std::unique_ptr<Acquisition> granted, Result<std::optional<Pause>> pause,
+                          Instant deadline) {
+  const HoldEnd end{EventKind::gave_up, pause ? k_paused_reason : pause.error().what};
+  static_cast<void>(granted->take_hold()->release(end, deadline, {}));
+  KLOCK_CHECK(pause);
+  return Busy{.pause = *std::move(pause)};
+}
+
 }  // namespace klock

@@ -101,4 +101,10 @@ using WaitObserver = std::function<Instant(const Busy& busy)>;
 Result<AcquireResult> acquire(Acquisition& acquisition, const WaitPolicy& policy, Interrupt interrupt,
                               const WaitObserver& observer);
 
+// For an Acquisition that looks for a pause after `granted` has got its lease. `pause` is what it has found,
+// or the error of that look. Releases the lock, best effort and until `deadline` at most, and returns the
+// outcome of the attempt. Precondition: `pause` is not nullopt.
+Result<Attempt> give_back(std::unique_ptr<Acquisition> granted, Result<std::optional<Pause>> pause,
+                          Instant deadline);
+
 }  // namespace klock

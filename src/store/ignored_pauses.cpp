@@ -2,6 +2,7 @@
 #include "store/ignored_pauses.hpp"
 
 #include "jobs/host_store.hpp"
+#include "lease/wait_loop.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -137,10 +138,7 @@ class PauseIgnoringStore::PastPause final : public Acquisition {
     const Status is_safe = store_.check_eviction(claim_, deadline(), interrupt);
     auto pause = is_safe ? other_pause(deadline(), interrupt) : Unexpected(is_safe.error());
     if (pause && !*pause) return outcome;
-    const HoldEnd end{EventKind::gave_up, pause ? k_paused_reason : pause.error().what};
-    static_cast<void>(std::exchange(inner_, nullptr)->take_hold()->release(end, deadline(), {}));
-    KLOCK_CHECK(pause);
-    return Busy{.pause = *std::move(pause)};
+    return give_back(std::exchange(inner_, nullptr), std::move(pause), deadline());
   }
 
   Result<std::optional<Pause>> other_pause(Instant deadline, Interrupt interrupt) {

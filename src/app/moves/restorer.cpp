@@ -115,7 +115,7 @@ Status Restorer::check_eviction(const std::string& lock_key) const {
                     .token = {random_hex128().value_or("")},
                     .ttl = context_.settings.ttl.value,
                     .who = {}};
-  const Status access = store_.diagnostics().check_access(claim, context_.deadline(), {});
+  const Status access = store_.check_eviction(claim, context_.deadline(), {});
   return !access && access.error().kind == ErrorKind::evicting ? access : Status();
 }
 

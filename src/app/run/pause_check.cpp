@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/pause_check.hpp"
 
+#include "lease/wait_loop.hpp"
+
 #include <algorithm>
 
 namespace klock {
@@ -49,10 +51,7 @@ class PauseCheck::Checked final : public Acquisition {
     const auto deadline = [&] { return std::min(BootClock::now() + time, lease->deadline); };
     auto pause = pauses_.find_pause(pauses_.names_after(claim_, *lease), deadline(), interrupt);
     if (pause && !*pause) return outcome;
-    const HoldEnd end{EventKind::gave_up, pause ? k_paused_reason : pause.error().what};
-    static_cast<void>(std::exchange(inner_, nullptr)->take_hold()->release(end, deadline(), {}));
-    KLOCK_CHECK(pause);
-    return Busy{.pause = *std::move(pause)};
+    return give_back(std::exchange(inner_, nullptr), std::move(pause), deadline());
   }
 
   PauseCheck& pauses_;
